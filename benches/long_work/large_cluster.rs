@@ -97,10 +97,9 @@ pub fn zones(meter: &mut dyn Meter, size: u32) -> Network<'_> {
     assert_eq!(ask(&mut network, Question::new("load", "")), all);
 
     network.phase = "a fold asks for votes";
-    for nth in 0..KEYS {
-        network.share(0, &format!("counter{nth}"), SharedOp::Add(1));
-        network.share(0, &format!("counter{nth}"), SharedOp::Unset);
-    }
+    (1..KEYS).for_each(|nth| network.share(1, &format!("counter{nth}"), SharedOp::Add(1)));
+    network.run(5_000);
+    network.start(1);
     // The leader names a silent member after 32 rounds, and asks 1,280 members a second.
     network.run(100_000 + 30 * u64::from(size));
     assert!((0..VOTERS).any(|nth| network.node(nth).folding().waits_for.is_some()), "puppets do not vote");

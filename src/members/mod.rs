@@ -229,8 +229,6 @@ impl Members {
             let suspected = member.suspicion.map(|record| self.suspicions.get(Some(record)).slot());
             assert!(suspected.is_none_or(|suspect| suspect == slot && member.state == State::Suspect), "{slot:?}");
         }
-        let up = self.roster.up().iter().map(|slot| self.table.get(*slot).instance_hash());
-        assert_eq!(up.fold(0, u64::wrapping_add), self.roster.instances_up());
         assert_eq!(members().filter(|(_, member)| member.probe.is_some()).count(), self.probes.len() as usize);
         assert_eq!(members().filter(|(_, member)| member.suspicion.is_some()).count(), self.suspicions.len() as usize);
     }

@@ -46,7 +46,7 @@ impl Node {
                     let generation = self.members.table.get(slot).incarnation.generation();
                     self.states.emit_owner_changed(&mut self.cx, id, Some(generation));
                     self.states.on_owner_up(&mut self.cx, &self.members, slot);
-                    self.states.on_member_change(&mut self.cx, &self.members, Some(slot));
+                    self.states.on_member_change(&mut self.cx, &self.members);
                     self.tell_if_stranded(slot);
                     if !was_up {
                         self.states.ask_newcomer_for_ages(&mut self.cx);
@@ -57,15 +57,15 @@ impl Node {
                     self.rumors.origin_up_or_down(&mut self.cx, id);
                     self.states.emit_owner_changed(&mut self.cx, id, None);
                     self.states.on_owner_down(&mut self.cx, id);
-                    self.states.on_member_change(&mut self.cx, &self.members, None);
+                    self.states.on_member_change(&mut self.cx, &self.members);
                 }
                 MembershipChange::Forgotten(id, _) => {
                     self.rumors.origin_up_or_down(&mut self.cx, id);
                     self.states.emit_owner_changed(&mut self.cx, id, None);
                     self.states.on_owner_forgotten(&mut self.cx, id);
-                    self.states.on_member_change(&mut self.cx, &self.members, None);
+                    self.states.on_member_change(&mut self.cx, &self.members);
                 }
-                MembershipChange::Returned(since) => self.states.folds.on_member_return(since),
+                MembershipChange::Replaced(id, boot) => self.states.on_process_replaced(&self.cx, id, boot),
                 MembershipChange::Raised(from) => {
                     self.states.renew_own_state(&mut self.cx, &self.members, from);
                     self.states.on_owner_up(&mut self.cx, &self.members, LOCAL_SLOT);
@@ -83,7 +83,7 @@ impl Node {
         let id = match change {
             MembershipChange::Up { slot, .. } => self.members.table.at(slot).map(|member| member.id),
             MembershipChange::Down(id) | MembershipChange::Forgotten(id, _) => Some(id),
-            MembershipChange::Raised(_) | MembershipChange::Returned(_) => None,
+            MembershipChange::Raised(_) | MembershipChange::Replaced(..) => None,
         };
         id.into_iter().for_each(|id| self.rumors.origin_up_or_down(&mut self.cx, id));
     }

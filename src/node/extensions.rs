@@ -130,23 +130,21 @@ extensions! {
             let roots = [node.members.fingerprint.root(), node.rumors.root(), node.states.root()];
             write_record(writer, code, content.record(roots));
         };
-    /// Asks a member to confirm a proposed checkpoint: a compaction of the shared keys into one entry for each key.
+    /// Asks a member whether it has the same logs as the leader of a fold.
     FoldRequest(&'a fold_request::RawFoldRequest) = (fold_request::CODE, "fold_request")
         => if node.minority().is_none() {
             node.states.on_fold_request(&mut node.cx, &node.members, sender, body);
         },
-        fold_request::Asking => if let Some(request) = node.states.fold_request() {
+        fold_request::Asking => if let Some(request) = node.states.folds.request(&node.cx) {
             write_record(writer, code, request);
         };
-    /// Answers a proposal to compact the shared keys: the sender has promised to accept that checkpoint, and may also
-    /// confirm it.
+    /// Answers the leader of a fold.
     FoldVote(&'a fold_vote::RawFoldVote) = (fold_vote::CODE, "fold_vote")
-        => node.states.folds.on_fold_vote(&mut node.cx, sender, body),
+        => node.states.folds.on_vote(&mut node.cx, &node.members, sender, body),
         fold_vote::RawFoldVote => write_record(writer, code, content);
-    /// Tells a joining node which compactions of the shared keys its seed has promised to accept, and which absent
-    /// members may still hold writes.
-    FoldNotes(fold_notes::FoldNotes<'a>) = (fold_notes::CODE, "fold_notes")
-        => node.on_fold_notes(sender, &body);
+    /// Tells a joining node which checkpoint its seed has, and whether its ages are estimates.
+    FoldNotes(&'a fold_notes::RawFoldNotes) = (fold_notes::CODE, "fold_notes")
+        => node.on_fold_notes(sender, body);
     /// Says that the sender leaves with shared keys on its disk that no member has confirmed.
     KeysKept(keys_kept::KeysKept) = (keys_kept::CODE, "keys_kept")
         => node.members.on_keys_kept(&node.cx, sender);
@@ -169,7 +167,7 @@ extensions! {
 }
 
 /// Writes a section with one record into an empty datagram.
-fn write_record(writer: &mut Writer<'_>, code: u8, record: impl IntoBytes + Immutable) {
+pub(super) fn write_record(writer: &mut Writer<'_>, code: u8, record: impl IntoBytes + Immutable) {
     let written = writer.push_extension(code, &(), core::iter::once(record));
     debug_assert_eq!(written, 1, "the datagram is still empty");
 }

@@ -97,10 +97,7 @@ impl Node {
             Timer::RumorHandover => self.continue_rumor_handover(),
             Timer::Recall => self.on_recall_timer(),
             Timer::Contest => self.on_contest_timer(),
-            Timer::Fold => {
-                self.states.folds.on_timer();
-                self.states.jobs.wake(&mut self.cx);
-            }
+            Timer::Fold => self.states.jobs.wake(&mut self.cx),
             Timer::Join => self.on_join_timer(),
             Timer::Leave => self.members.on_leave_timer(&mut self.cx),
             Timer::CatchUp => {

@@ -33,7 +33,7 @@ const FIRST_OPTIONAL: u8 = 128;
 pub(crate) enum Kind {
     /// [`RawBegin`] and [`FORMAT`]. It is the first record.
     Begin = 1,
-    /// [`RawMember`].
+    /// [`RawMember`]. If the member is absent, the wall clock at which that began follows, in milliseconds.
     Member = 2,
     /// The wall clock to which the ages in the following pages refer, in milliseconds.
     Clock = 3,
@@ -49,7 +49,7 @@ pub(crate) enum Kind {
     ConfiguredTags = 8,
     /// The present tags, as in a profile.
     Tags = 9,
-    /// The proposed checkpoints (compactions of shared keys) to which this node has agreed.
+    /// The state of a fold in format 1. It is ignored.
     Pledges = 10,
     /// The wall clock in milliseconds. It is the last record of a snapshot, and of each addition.
     End = 11,

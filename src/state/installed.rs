@@ -2,24 +2,55 @@
 
 use super::manifest::{Checkpoint, Fate, Line};
 use super::store::{Budget, LogId, LogKind, Stamp, Store};
+use crate::bounded::{EntrySlot, Marks};
+use crate::config::Limits;
 use crate::types::NodeId;
 
 /// The checkpoint that this node has installed, if any.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Installed {
     present: Option<Checkpoint>,
     /// The checkpoint that will count as soon as all that it replaces is marked.
     next: Option<Checkpoint>,
+    /// The totals of these two that an unset has cancelled by their checksums.
+    cancelled: Marks<EntrySlot>,
+    cancelled_of_next: Marks<EntrySlot>,
 }
 
 impl Installed {
+    pub fn new(limits: &Limits) -> Self {
+        let marks = || Marks::new(Store::entry_slots(limits));
+        Self { present: None, next: None, cancelled: marks(), cancelled_of_next: marks() }
+    }
+
+    pub const fn memory_bytes(limits: &Limits) -> usize {
+        2 * Marks::memory_bytes(Store::entry_slots(limits))
+    }
+
+    pub const fn present_and_next(&self) -> [Option<Checkpoint>; 2] {
+        [self.present, self.next]
+    }
+
+    /// Notes that a total of the installed checkpoint, or of the one that is about to be, does not count.
+    pub fn cancel(&mut self, checkpoint: LogId, total: EntrySlot) {
+        if self.is(checkpoint) { self.cancelled.insert(total) } else { self.cancelled_of_next.insert(total) }
+    }
+
+    /// Whether an entry of a log is a total that does not count: its checkpoint is not installed, or it was cancelled.
+    #[inline]
+    pub fn hides(&self, log: LogId, slot: EntrySlot) -> bool {
+        log.kind() == LogKind::Checkpoint && (!self.is(log) || self.cancelled.contains(slot))
+    }
+
     pub const fn get(&self) -> Option<Checkpoint> {
         self.present
     }
 
     pub fn set(&mut self, new: Checkpoint) {
         debug_assert!(self.is_pending(new.id), "a checkpoint is installed once");
-        *self = Self { present: Some(new), next: None };
+        (self.present, self.next) = (Some(new), None);
+        core::mem::swap(&mut self.cancelled, &mut self.cancelled_of_next);
+        self.cancelled_of_next.clear();
     }
 
     /// Notes that a checkpoint is about to be installed.
@@ -35,7 +66,7 @@ impl Installed {
     /// Whether the installed checkpoint, or the one that is about to be, has merged this total in a log under a member's
     /// name.
     pub fn will_have_folded(&self, store: &Store, write: &Stamp) -> bool {
-        self.has_folded(store, write) || Self { present: self.next, next: None }.has_folded(store, write)
+        self.has_folded(store, write) || self.next.is_some_and(|next| has_merged(&next, store, write))
     }
 
     pub fn id(&self) -> Option<LogId> {
@@ -57,15 +88,9 @@ impl Installed {
         self.is_pending(log) && self.id().is_none_or(|installed| !installed.outranks(log))
     }
 
-    /// Whether a log is *closed*: it was opened no later than the time up to which the installed checkpoint compacts
-    /// logs. Only a writer that was cut off for a long time still writes to such a log.
-    pub fn closes(&self, log: LogId) -> bool {
-        self.id().is_some_and(|installed| log.era() <= installed.era())
-    }
-
     /// Whether a log is *void*: the installed checkpoint has replaced it, so its pages are ignored.
     pub fn voids(&self, store: &Store, log: LogId) -> bool {
-        let (Some(installed), true) = (&self.present, self.closes(log)) else { return false };
+        let Some(installed) = self.present.as_ref().filter(|it| log.era() <= it.id.era()) else { return false };
         let is_held = log.kind().is_of_writer() && store.find_log(log.owner, log.generation).is_some();
         !is_held && replaces(installed, log, installed.line_of(store, log))
     }
@@ -73,9 +98,7 @@ impl Installed {
     /// Whether the installed checkpoint has replaced this write to a counter, maximum or minimum.
     pub fn has_folded(&self, store: &Store, write: &Stamp) -> bool {
         match write.log().kind() {
-            LogKind::Named => self.present.is_some_and(|installed| {
-                installed.seal.named_lines > 0 && write.version <= installed.version_of(store, write.log())
-            }),
+            LogKind::Named => self.present.is_some_and(|installed| has_merged(&installed, store, write)),
             LogKind::Values => false,
             LogKind::Totals | LogKind::Checkpoint => self.voids(store, write.log()),
         }
@@ -98,6 +121,19 @@ impl Installed {
     }
 }
 
+/// Whether a checkpoint replaces this write to a counter, maximum or minimum. The checkpoint need not be installed.
+pub(super) fn has_merged(checkpoint: &Checkpoint, store: &Store, write: &Stamp) -> bool {
+    let log = write.log();
+    match log.kind() {
+        LogKind::Named => checkpoint.seal.named_lines > 0 && write.version <= checkpoint.version_of(store, log),
+        LogKind::Values => false,
+        LogKind::Checkpoint => checkpoint.id.outranks(log),
+        LogKind::Totals => {
+            log.era() <= checkpoint.id.era() && replaces(checkpoint, log, checkpoint.line_of(store, log))
+        }
+    }
+}
+
 /// Whether a checkpoint replaces a whole log. `line` is what its manifest says about that log.
 pub(super) fn replaces(checkpoint: &Checkpoint, log: LogId, line: Option<Line>) -> bool {
     match log.kind() {
@@ -110,7 +146,7 @@ pub(super) fn replaces(checkpoint: &Checkpoint, log: LogId, line: Option<Line>) 
 }
 
 /// A [job](super::jobs) that finds out whether the checkpoint `new` includes all writes that `former` has merged: it
-/// descends from `former`, or from its parent and the same logs.
+/// descends from `former`, or from its parent, the same logs and the same unsets.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Ancestry {
     next_line: u32,
@@ -127,9 +163,13 @@ impl Ancestry {
             budget.take(2 * Budget::CHANGE).then_some(())?;
             let is_in_new = former.line(store, self.next_line).is_some_and(|line| {
                 let same = new.line_of(store, line.upto.log());
-                line.fate == Fate::Kept
-                    || line.upto.log().kind() == LogKind::Checkpoint
-                    || same.is_some_and(|same| same.fate == Fate::Folded && same.upto.covers(&line.upto))
+                match (line.upto.log().kind(), line.fate) {
+                    (LogKind::Checkpoint, _) | (LogKind::Named | LogKind::Values, Fate::Kept) => true,
+                    (LogKind::Totals, Fate::Kept) => line.upto.version <= same.map_or(0, |same| same.upto.version),
+                    (_, Fate::Folded) => {
+                        same.is_some_and(|same| same.fate == Fate::Folded && same.upto.covers(&line.upto))
+                    }
+                }
             });
             if !is_in_new {
                 return Some(false);

@@ -5,7 +5,7 @@
 //! the checkpoint as complete.
 //!
 //! ```text
-//! line   0  stamp of the last write that the leader had, 18 bytes    18  fate u8
+//! line   0  stamp of the last write that the leader had, 18 bytes    18  0 folded, 1 kept, n + 1 folded n checkpoints ago u8
 //! seal   0  id of the parent, or zeros, 12 bytes   12  lines u32   16  named lines u32   20  lines in an entry u32
 //! ```
 
@@ -27,9 +27,12 @@ pub enum Fate {
 /// The record of one source log of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// The log, and the version up to which the leader had it when it made the checkpoint.
+    /// The log, and the version up to which the leader had it. For a log of totals that stays, it is the version up to which
+    /// the checkpoint has applied the unsets.
     pub upto: Stamp,
     pub fate: Fate,
+    /// The number of manifests that have repeated the line since the log was folded. It saturates.
+    pub repeats: u8,
 }
 
 impl Line {
@@ -37,8 +40,19 @@ impl Line {
     pub const LEN: usize = Stamp::LEN + 1;
 
     #[must_use]
+    pub const fn new(upto: Stamp, fate: Fate) -> Self {
+        Self { upto, fate, repeats: 0 }
+    }
+
+    /// Returns the line about a folded log as the next manifest has it.
+    #[must_use]
+    pub const fn repeated(self) -> Self {
+        Self { repeats: self.repeats.saturating_add(1), ..self }
+    }
+
+    #[must_use]
     pub fn to_bytes(self) -> [u8; Self::LEN] {
-        let mut bytes = [self.fate as u8; Self::LEN];
+        let mut bytes = [if self.repeats == 0 { self.fate as u8 } else { self.repeats.saturating_add(1) }; Self::LEN];
         bytes[..Stamp::LEN].copy_from_slice(&self.upto.to_bytes());
         bytes
     }
@@ -50,7 +64,8 @@ impl Line {
     fn from_bytes([upto @ .., fate]: &[u8; Self::LEN]) -> Self {
         Self {
             upto: Stamp::from_bytes(upto),
-            fate: if *fate == Fate::Folded as u8 { Fate::Folded } else { Fate::Kept },
+            fate: if *fate == Fate::Kept as u8 { Fate::Kept } else { Fate::Folded },
+            repeats: fate.saturating_sub(1),
         }
     }
 }

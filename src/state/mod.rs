@@ -185,7 +185,7 @@ impl States {
             writes_groups: false,
             own_writes: OwnWrites { unsent: ArrayVec::new(), send_at: now, count: 0 },
             writers: WriterLogs::default(),
-            installed: Installed::default(),
+            installed: Installed::new(limits),
             folds: Folds::new(limits, now),
             joined_at: now,
             sync: SyncStatus::new(now),
@@ -236,6 +236,7 @@ impl States {
             + Garbage::memory_bytes(Store::log_slots(limits))
             + Estimates::memory_bytes(Store::entry_slots(limits))
             + Folds::memory_bytes(limits)
+            + Installed::memory_bytes(limits)
             + Store::entry_len_max(limits)
             + Histogram::memory_bytes()
     }

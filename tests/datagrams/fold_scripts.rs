@@ -117,27 +117,6 @@ fn store(node: &mut Node, now: bruit::Instant) -> Vec<u8> {
 }
 
 #[test]
-fn a_leader_stores_its_pledge_before_it_folds() {
-    let mut node = small();
-    node.note_new_address();
-    node.join(NOW, &[]).expect("a fresh node may join");
-    for (key, op) in (1..=8).flat_map(|key| [([key], SharedOp::Add(1)), ([key], SharedOp::Unset)]) {
-        let write = SharedWrite { key: &key, op, rule: None, class: Class::Normal, wall_ms: 0 };
-        node.write_shared(NOW, write).expect("there is room");
-    }
-    let checkpoints_at = |node: &mut Node, end| {
-        while let Some(due) = node.poll_timeout().filter(|due| *due <= end) {
-            node.handle_input(due, Input::Tick).expect("no command");
-            while node.poll_transmit(due, &mut [0; MIN_MAX_DATAGRAM]).is_some() {}
-        }
-        node.folding().checkpoints
-    };
-    assert_eq!(checkpoints_at(&mut node, NOW + Span::secs(10)), 0);
-    store(&mut node, NOW + Span::secs(10));
-    assert_eq!(checkpoints_at(&mut node, NOW + Span::secs(20)), 1);
-}
-
-#[test]
 fn every_entry_that_is_accepted_is_restored() {
     let accepted = (208..238).filter(|len| {
         let mut node = small();

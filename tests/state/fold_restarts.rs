@@ -1,4 +1,4 @@
-//! Tests processes that end during a fold, while chosen datagrams are lost. `models/tests/folds` has found the histories.
+//! Tests processes that end during a fold, while chosen datagrams are lost.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -109,7 +109,7 @@ fn a_fold_succeeds_while_restarts_overlap() {
     }
 }
 
-/// Lets C vote, restart, and join through B, which has no pledge. No member gets the profile of the new process.
+/// Lets C vote, restart, and join through B. No member gets the profile of the new process.
 fn hide_successor(world: &mut Cluster, [a, b, c]: [HostId; 3]) {
     begin_fold(world, a, b);
     lose(world, move |passing| {

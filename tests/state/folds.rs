@@ -423,7 +423,7 @@ fn the_wait_for_a_process_whose_name_has_moved_can_be_ended() {
 
 #[test]
 fn a_key_with_one_writer_shows_no_conflict_after_a_long_cut() {
-    for (seed, folds) in (0..12).zip([1, 2, 3].into_iter().cycle()) {
+    for (seed, folds) in (0..6).zip([1, 2, 12].into_iter().cycle()) {
         let (mut world, hosts) = small_stores(seed, 5);
         let (writer, away) = (hosts[0], hosts[4]);
         let mut values = (0..).map(|n: u32| n.to_string());
@@ -434,7 +434,6 @@ fn a_key_with_one_writer_shows_no_conflict_after_a_long_cut() {
         write(&mut world, Span::secs(2));
         world.network.partition(&[&[away]]);
         world.run_for(RETENTION * 2);
-        // Each fold makes the writer open a new log.
         for _ in 0..KEYS * folds {
             if checkpoints(&world, writer) < folds.into() {
                 add_and_restart(&mut world, hosts[2], hosts[1], 1);

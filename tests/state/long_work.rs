@@ -280,7 +280,6 @@ fn a_read_skips_the_writers_that_a_fold_has_replaced() {
     }
     let (mut meter, limits) = (Reads, Limits { state_owners: 240, ..Limits::default() });
     let mut network = Network::new(&mut meter, 2, &Config::default(), &limits);
-    // A fold covers the older half of the writers.
     for nth in 0..250 {
         network.start(1);
         network.run(500);

@@ -1,6 +1,6 @@
 //! Tests members that return after folds: they destroy nothing while they catch up, and report only real losses.
 
-use bruit::sim::{Bounds, Death, HostId, World};
+use bruit::sim::{Bounds, Death, HostId, Spec, World};
 use bruit::{Config, Limits, Notice, Profile, SharedOp, Span};
 
 use super::shared::{all_see, op, set};
@@ -32,19 +32,23 @@ fn write(world: &mut Cluster, host: HostId, key: &str, change: SharedOp<'_>) {
     world.write_shared(host, op(key, change)).expect("there is room");
 }
 
-/// Adds to new counters and unsets them, until the members have made another checkpoint.
+/// Lets one process after the other add to counters, until the members have made another checkpoint.
 fn fold(world: &mut Cluster, host: HostId) {
     let checkpoints = |world: &Cluster| world.node(host).expect("it runs").folding().checkpoints;
-    let before = checkpoints(world);
-    for nth in 0..400 {
-        let key = format!("filler{before}-{nth}");
-        if world.write_shared(host, op(&key, SharedOp::Add(1))).is_ok() {
-            let _may_be_full = world.write_shared(host, op(&key, SharedOp::Unset));
+    let (before, seeds) = (checkpoints(world), [world.addr(host)]);
+    let spec = Spec::new(&format!("filler{before}"), world.node(host).expect("it runs").params().clone());
+    let filler = world.start(&spec, &seeds).expect("a good name");
+    for _ in 0..400 {
+        world.run_for(Span::millis(100));
+        for nth in 0..8 {
+            let _may_be_full = world.write_shared(filler, op(&format!("filler{nth}"), SharedOp::Add(1)));
         }
-        world.run_for(Span::millis(200));
+        world.run_for(Span::millis(300));
         if checkpoints(world) > before {
+            world.leave(filler).expect("it is a member");
             return world.run_for(Span::secs(3));
         }
+        world.restart(filler, None, &seeds).expect("the same spec");
     }
     panic!("the members do not fold");
 }
@@ -164,7 +168,7 @@ fn members_that_have_handed_over_to_each_other_report_dropped_writes() {
         let (stayers, leavers) = hosts.split_at(2);
         write(&mut world, leavers[0], "kept", SharedOp::Add(1));
         world.run_for(Span::secs(3));
-        world.network.partition(&[stayers, leavers]);
+        world.network.partition(&[leavers]);
         write(&mut world, leavers[1], "lost", SharedOp::Add(1));
         world.run_for(BEYOND_RETENTION);
         leavers.iter().for_each(|host| world.hand_over(*host, Span::secs(2)));
@@ -186,7 +190,7 @@ fn an_overwritten_value_returns_although_the_writer_has_restarted() {
         let (mut world, hosts) = four_small_stores(1);
         world.write_shared(hosts[0], set("color", "red")).expect("there is room");
         world.run_for(Span::secs(3));
-        world.network.partition(&[&hosts[..3], &hosts[3..]]);
+        world.network.partition(&[&hosts[3..]]);
         world.run_for(BEYOND_RETENTION);
         world.write_shared(hosts[3], set("color", "blue")).expect("there is room");
         world.run_for(Span::secs(3));

@@ -1,8 +1,8 @@
 //! Tracks *absent* processes: they are not up, but may still run and hold writes that no member has.
 //!
-//! A *fold* (the compaction of shared keys into a checkpoint) waits for them, for up to `down_retention`. Most are dead
-//! members in the table. This file tracks the others: unfinished joins, evicted dead members, instances replaced at
-//! another address, members that left with unconfirmed keys on disk, and absences from a seed or a snapshot.
+//! A [fold](crate::state) takes only what is older than all absences of the last `down_retention`. Most absent processes
+//! are dead members in the table. This file tracks the others: unfinished joins, evicted dead members, instances replaced
+//! at another address, members that left with unconfirmed keys on disk, and the members of a restored snapshot.
 
 use core::net::SocketAddr;
 
@@ -12,22 +12,28 @@ use zerocopy::IntoBytes;
 use crate::bounded::MemberSlot;
 use crate::config::Limits;
 use crate::context::Context;
-use crate::members::table::{Roster, Table};
-use crate::types::{BootId, Instant, NodeId};
+use crate::members::table::{Member, Roster, Table};
+use crate::types::{BootId, Instant, NodeId, Span};
 use crate::wire::{RawAddr, State, shared_hash};
 
 /// The maximum number of processes outside the member table that are tracked because they may hold unseen writes.
 const ABSENCES_MAX: usize = 1_024;
 /// The maximum number of dead members that a call reads. It assumes the worst of the others.
 const DEAD_READ_MAX: usize = 256;
+/// A member may have been cut off for this many probe intervals when it is declared dead.
+const UNNOTICED_PROBES: u32 = 24;
+/// A member that is back has exchanged its writes with the others after this many probe intervals.
+const CATCH_UP_PROBES: u32 = 4;
 
 /// A process that is not up, but may still run and hold writes that no member has.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::members) struct Absence {
+struct Absence {
     id: NodeId,
     since: Instant,
-    /// If the process is known, the wait for it ends only when this instance, or another at its address, comes up.
+    /// If the process is known, the absence ends only when this instance, or another at its address, comes up.
     process: Option<Process>,
+    /// Whether the process is in sync when it comes up: it is a joiner, or was up when this node stopped.
+    ends_at_once: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,14 +41,33 @@ struct Process {
     boot: BootId,
     /// The [hash](hash_of) of the address.
     addr: u64,
-    /// Whether it has begun to join while its predecessor at this address was up. Only this node's folds wait for it.
-    /// Others would learn only the name, and take the predecessor for its return.
-    is_successor: bool,
+    /// Whether it has begun to join, and has not been a member yet.
+    is_joiner: bool,
+}
+
+/// A member that is back, but may not be in sync yet.
+#[derive(Clone, Copy, Debug)]
+struct Return {
+    absence: Absence,
+    at: Instant,
 }
 
 impl Absence {
-    fn is_successor(&self) -> bool {
-        self.process.is_some_and(|process| process.is_successor)
+    const fn of(id: NodeId, since: Instant) -> Self {
+        Self { id, since, process: None, ends_at_once: false }
+    }
+
+    fn is_joiner(&self) -> bool {
+        self.process.is_some_and(|process| process.is_joiner)
+    }
+
+    fn is_recent(&self, cx: &Context) -> bool {
+        cx.now() < self.since + cx.params.down_retention
+    }
+
+    /// Returns the time up to which the process has surely been in touch with the others.
+    fn start(&self, cx: &Context) -> Instant {
+        self.since - if self.is_joiner() { Span::ZERO } else { cx.params.probe_interval * UNNOTICED_PROBES }
     }
 }
 
@@ -51,22 +76,14 @@ fn hash_of(addr: SocketAddr) -> u64 {
     shared_hash(RawAddr::new(addr).as_bytes()).as_u64()
 }
 
-/// Whether [`Absences::absent`] lets one dead member stand for several.
-pub(crate) const fn has_unread_dead(roster: &Roster) -> bool {
-    roster.dead_len() as usize > DEAD_READ_MAX
-}
-
-/// Returns the first dead member after [`DEAD_READ_MAX`] others.
-fn first_unread(table: &Table, roster: &Roster) -> Option<NodeId> {
-    roster.dead().iter().nth(DEAD_READ_MAX).map(|slot| table.get(slot).id)
-}
-
-/// The processes outside the member table that are not up, but may still run and hold writes that no member has.
+/// The absences that the member table does not show.
 #[derive(Debug)]
 pub(crate) struct Absences {
     list: Vec<Absence>,
-    /// The latest missing process that did not fit into `list`. It stands for all of them, so no return clears it.
-    unlisted: Option<(NodeId, Instant)>,
+    /// The latest absence that did not fit into `list`. It stands for all of them, so no return clears it.
+    unlisted: Option<Absence>,
+    /// The latest returns.
+    returns: ArrayVec<Return, 16>,
     /// The latest members that an operator has removed, and when.
     removed: ArrayVec<(NodeId, Instant), 8>,
     /// The sender of the last leave message with the time of its death, if it was held as dead.
@@ -78,6 +95,7 @@ impl Absences {
         Self {
             list: Vec::with_capacity(Self::capacity(limits)),
             unlisted: None,
+            returns: ArrayVec::new(),
             removed: ArrayVec::new(),
             dead_leaver: None,
         }
@@ -91,39 +109,46 @@ impl Absences {
         Self::capacity(limits) * size_of::<Absence>()
     }
 
-    /// Remembers since when a process has not been up, because it may hold writes that no member has.
-    pub(crate) fn note(
-        &mut self,
-        cx: &Context,
-        table: &Table,
-        id: NodeId,
-        since: Instant,
-        process: Option<(BootId, SocketAddr)>,
-    ) {
-        let up = table.find(id).filter(|slot| table.get(*slot).state.is_up());
-        let process = process.map(|(boot, addr)| {
-            let is_successor = up.is_some_and(|slot| table.get(slot).boot != boot && table.addr(slot) == addr);
-            Process { boot, addr: hash_of(addr), is_successor }
-        });
-        let list = &mut self.list;
-        list.retain(|absence| cx.now() < absence.since + cx.params.down_retention);
-        let covers = |known: &Absence| known.process == process || process.is_none() && !known.is_successor();
-        if up.is_some() && process.is_none() || list.iter().any(|known| known.id == id && covers(known)) {
-            return;
-        }
-        if list.len() < list.capacity() {
-            list.push(Absence { id, since, process });
-        } else {
-            self.note_unlisted(id, since);
-        }
+    /// Returns the number of absences that a search by id reads.
+    pub(crate) const fn len(&self) -> usize {
+        self.list.len()
+    }
+
+    /// Notes since when a member that is not up has been absent. Any process of that name ends the absence.
+    pub(crate) fn note_member(&mut self, cx: &Context, id: NodeId, since: Instant) {
+        self.add(cx, Absence::of(id, since));
+    }
+
+    /// Notes a member that was up when the restored snapshot was written.
+    pub(crate) fn note_recalled(&mut self, cx: &Context, id: NodeId) {
+        self.add(cx, Absence { ends_at_once: true, ..Absence::of(id, cx.now()) });
+    }
+
+    /// Notes a process that begins to join. It may be cut off before any member hears of it, and then write.
+    pub(crate) fn note_joiner(&mut self, cx: &Context, id: NodeId, boot: BootId, addr: SocketAddr) {
+        let process = Some(Process { boot, addr: hash_of(addr), is_joiner: true });
+        self.add(cx, Absence { id, since: cx.now(), process, ends_at_once: true });
     }
 
     /// Before the instance at `slot` is evicted or replaced, notes that it may hold unseen writes, unless it has left.
     pub(in crate::members) fn note_displaced(&mut self, cx: &Context, table: &Table, slot: MemberSlot) {
-        let member = *table.get(slot);
+        let member = table.get(slot);
         let since = if member.state.is_up() { cx.now() } else { member.settles_or_down_at };
-        if member.state != State::Left {
-            self.note(cx, table, member.id, since, Some((member.boot, table.addr(slot))));
+        if member.state != State::Left && !self.is_removed(&Absence::of(member.id, since)) {
+            let process = Some(Process { boot: member.boot, addr: hash_of(table.addr(slot)), is_joiner: false });
+            self.add(cx, Absence { process, ..Absence::of(member.id, since) });
+        }
+    }
+
+    fn add(&mut self, cx: &Context, new: Absence) {
+        self.list.retain(|absence| absence.is_recent(cx));
+        if !new.is_recent(cx) || self.list.iter().any(|known| known.id == new.id && known.process == new.process) {
+            return;
+        }
+        if self.list.len() < self.list.capacity() {
+            self.list.push(new);
+        } else if self.unlisted.is_none_or(|latest| latest.since < new.since) {
+            self.unlisted = Some(new);
         }
     }
 
@@ -133,137 +158,130 @@ impl Absences {
         self.dead_leaver = (member.state == State::Dead).then_some((member.id, member.settles_or_down_at));
     }
 
-    /// Waits for a member that has just left with unconfirmed keys. If it was held as dead, that absence goes on. With
-    /// a new one, a fold that has begun meanwhile would take it for a member that knows of the fold.
-    pub(in crate::members) fn note_keys_kept(&mut self, cx: &Context, table: &Table, id: NodeId) {
+    /// Notes a member that has just left with unconfirmed keys. If it was held as dead, that absence goes on.
+    pub(in crate::members) fn note_keys_kept(&mut self, cx: &Context, id: NodeId) {
         let died_at = self.dead_leaver.take_if(|(leaver, _)| *leaver == id).map(|(_, at)| at);
-        self.note(cx, table, id, died_at.unwrap_or(cx.now()), None);
+        self.note_member(cx, id, died_at.unwrap_or(cx.now()));
     }
 
-    /// Stops waiting for the missing processes that match the member at `slot`, which has come up. Returns since
-    /// when the earliest of them was missing.
-    pub(in crate::members) fn note_return(&mut self, table: &Table, slot: MemberSlot) -> Option<Instant> {
+    /// Ends the listed absences that match the member at `slot`, which has come up.
+    pub(in crate::members) fn note_up(&mut self, cx: &Context, table: &Table, slot: MemberSlot) {
         let (member, mut earliest) = (table.get(slot), None::<Instant>);
+        let is_at_slot = |process: Process| process.boot == member.boot || process.addr == hash_of(table.addr(slot));
         self.list.retain(|absence| {
-            let is_at_slot =
-                |process: Process| process.boot == member.boot || process.addr == hash_of(table.addr(slot));
             let is_back = absence.id == member.id && absence.process.is_none_or(is_at_slot);
-            if is_back {
-                earliest = Some(earliest.map_or(absence.since, |earliest| earliest.min(absence.since)));
+            if is_back && !absence.ends_at_once {
+                earliest = earliest.into_iter().chain([absence.since]).min();
             }
             !is_back
         });
-        earliest
+        if let Some(since) = earliest {
+            self.note_return(cx, member.id, since);
+        }
     }
 
-    /// Stops waiting for a member that has left or was removed. With `boot`, its other known instances are still
-    /// awaited.
+    /// Lets the absence of a member that is back go on until it can be in sync.
+    pub(in crate::members) fn note_return(&mut self, cx: &Context, id: NodeId, since: Instant) {
+        let earlier = self.returns.iter().position(|it| it.absence.id == id).map(|at| self.returns.remove(at));
+        let since = match earlier {
+            Some(earlier) if earlier.was_cut_short(cx, since) && earlier.absence.is_recent(cx) => {
+                earlier.absence.since.min(since)
+            }
+            Some(_) | None => since,
+        };
+        if self.returns.is_full() {
+            self.returns.remove(0);
+        }
+        self.returns.push(Return { absence: Absence::of(id, since), at: cx.now() });
+    }
+
+    /// Ends the absence of a member that has left or was removed. With `boot`, its other known instances stay absent.
     pub(in crate::members) fn note_left(&mut self, id: NodeId, boot: Option<BootId>) {
         let has_left = |absence: &Absence| absence.process.zip(boot).is_none_or(|(absent, boot)| absent.boot == boot);
         self.list.retain(|absence| absence.id != id || !has_left(absence));
     }
 
-    /// Returns the processes that have been absent for less than `down_retention`, each with the time at which it went.
-    /// Leaves out [successors](Process::is_successor). Of very many dead members, one stands for the rest.
-    pub(crate) fn absent<'a>(
-        &'a self,
-        cx: &'a Context,
-        table: &'a Table,
-        roster: &'a Roster,
-    ) -> impl Iterator<Item = (NodeId, Instant)> + 'a {
-        let dead = roster.dead().iter().map(|slot| table.get(slot));
-        let unread = first_unread(table, roster).map(|id| (id, roster.last_death_at()));
-        self.absent_with(cx, dead.take(DEAD_READ_MAX).map(|member| (member.id, member.settles_or_down_at)))
-            .chain(unread)
+    fn is_removed(&self, absence: &Absence) -> bool {
+        self.removed.iter().any(|(id, at)| *id == absence.id && absence.since <= *at)
     }
 
-    /// Whether a process of this member is among the absent ones.
-    pub(crate) fn is_absent(&self, cx: &Context, table: &Table, id: NodeId) -> bool {
-        let dead = table.find_other(id).map(|slot| table.get(slot)).filter(|member| member.state == State::Dead);
-        self.absent_with(cx, dead.map(|member| (id, member.settles_or_down_at)).into_iter())
-            .any(|(absent, _)| absent == id)
+    /// Returns the absence of a member in the table, if it is dead.
+    fn of_dead(&self, member: &Member) -> Option<Absence> {
+        let absence = Absence::of(member.id, member.settles_or_down_at);
+        (member.state == State::Dead && !self.is_removed(&absence)).then_some(absence)
     }
 
-    /// Like [`Absences::absent`], if the table had only these dead members.
-    fn absent_with<'a>(
-        &'a self,
-        cx: &'a Context,
-        dead: impl Iterator<Item = (NodeId, Instant)> + 'a,
-    ) -> impl Iterator<Item = (NodeId, Instant)> + 'a {
-        let listed =
-            self.list.iter().filter(|absence| !absence.is_successor()).map(|absence| (absence.id, absence.since));
-        let is_removed =
-            |(id, since): &(NodeId, Instant)| self.removed.iter().any(|(other, at)| other == id && since <= at);
-        dead.filter(move |dead| !is_removed(dead))
-            .chain(listed)
-            .chain(self.unlisted)
-            .filter(|(_, since)| cx.now() < *since + cx.params.down_retention)
+    /// Returns the absences of the last `down_retention` that have not ended.
+    fn all<'a>(&'a self, cx: &'a Context, table: &'a Table, roster: &'a Roster) -> impl Iterator<Item = Absence> + 'a {
+        let dead = roster.dead().iter().take(DEAD_READ_MAX).filter_map(|slot| self.of_dead(table.get(slot)));
+        // The unread ones have not died before the first member that is down.
+        let unread = roster.dead().iter().nth(DEAD_READ_MAX).zip(roster.first_down());
+        let unread = unread.map(|(slot, first)| Absence::of(table.get(slot).id, table.get(first).settles_or_down_at));
+        // Of the unlisted ones, only the latest time is known.
+        let unlisted = self.unlisted.filter(|latest| latest.is_recent(cx));
+        let unlisted = unlisted.map(|latest| Absence::of(latest.id, cx.now() - cx.params.down_retention));
+        dead.chain(self.list.iter().copied()).filter(|absence| absence.is_recent(cx)).chain(unread).chain(unlisted)
     }
 
     /// Returns a process that has been absent since `cutoff` or earlier, but for less than `down_retention`.
-    pub(crate) fn absent_before(
-        &self,
-        cx: &Context,
-        table: &Table,
-        roster: &Roster,
-        cutoff: Instant,
-    ) -> Option<NodeId> {
-        // `unlisted` has only the latest time, so it may also represent absences from before `cutoff`.
-        let unlisted = self.unlisted.filter(|(_, since)| cx.now() < cutoff.min(*since) + cx.params.down_retention);
-        let is_awaited =
-            |absence: &&Absence| absence.is_successor() && cx.now() < absence.since + cx.params.down_retention;
-        let successors = self.list.iter().filter(is_awaited).map(|absence| (absence.id, absence.since));
-        // The unread ones have not died before the first member that is down.
-        let unread = first_unread(table, roster).zip(roster.first_down());
-        let unread = unread.map(|(id, first)| (id, table.get(first).settles_or_down_at));
-        let mut absent = self.absent(cx, table, roster).chain(successors).chain(unread);
-        absent.find(|(_, since)| *since <= cutoff).or(unlisted).map(|(id, _)| id)
+    pub(super) fn before(&self, cx: &Context, table: &Table, roster: &Roster, cutoff: Instant) -> Option<NodeId> {
+        self.all(cx, table, roster).find(|absence| absence.since <= cutoff).map(|absence| absence.id)
     }
 
-    /// Waits for a missing process that this node's seed has reported. With `stands_for_more`, it represents several.
-    pub(crate) fn inherit(
-        &mut self,
-        cx: &Context,
-        table: &Table,
-        (id, since): (NodeId, Instant),
-        stands_for_more: bool,
-    ) {
-        if stands_for_more { self.note_unlisted(id, since) } else { self.note(cx, table, id, since, None) }
+    /// Returns the time up to which all processes have been in touch with the cluster, if any is absent or only just back.
+    /// Also returns the one that is absent for longest.
+    pub(super) fn oldest(&self, cx: &Context, table: &Table, roster: &Roster) -> Option<(Instant, Option<NodeId>)> {
+        let is_unsynced = |back: &&Return| {
+            let dead = table.find(back.absence.id).and_then(|slot| self.of_dead(table.get(slot)));
+            back.absence.is_recent(cx)
+                && (cx.now() < back.synced_at(cx) || dead.is_some_and(|again| back.was_cut_short(cx, again.since)))
+        };
+        let absent = self.all(cx, table, roster).map(|absence| (absence.start(cx), absence.id)).min();
+        let returns = self.returns.iter().filter(is_unsynced).map(|back| back.absence.start(cx));
+        Some((returns.chain(absent.map(|(start, _)| start)).min()?, absent.map(|(_, id)| id)))
     }
 
-    /// Whether any process that may hold unseen writes is missing, apart from a joiner at this address.
-    pub(crate) fn has_absent_besides(&self, cx: &Context, table: &Table, roster: &Roster, joiner: SocketAddr) -> bool {
-        let is_there = |process: Process| process.addr == hash_of(joiner);
-        let is_joiner = |id| self.list.iter().any(|absence| absence.id == id && absence.process.is_some_and(is_there));
-        self.absent(cx, table, roster).any(|(id, _)| !is_joiner(id))
+    /// Returns a process outside the member table that has been absent since before `time`. A node that has started later
+    /// may not know of it.
+    pub(crate) fn listed_before(&self, cx: &Context, time: Instant) -> Option<NodeId> {
+        self.list.iter().find(|absence| absence.since < time && absence.is_recent(cx)).map(|absence| absence.id)
     }
 
-    /// Whether more processes with possibly unseen writes are missing than the list could hold.
-    pub(crate) fn has_unlisted(&self, cx: &Context) -> bool {
-        self.unlisted.is_some_and(|(_, since)| cx.now() < since + cx.params.down_retention)
+    /// Returns since when a process of a member has been absent: the one with this boot id, or any.
+    pub(crate) fn since(&self, cx: &Context, table: &Table, id: NodeId, boot: Option<BootId>) -> Option<Instant> {
+        let is_meant = |other: BootId| boot.is_none_or(|boot| boot == other);
+        let dead = table.find_other(id).map(|slot| table.get(slot)).filter(|member| is_meant(member.boot));
+        let listed =
+            self.list.iter().copied().filter(|it| it.id == id && it.process.is_none_or(|it| is_meant(it.boot)));
+        let all = listed.chain(dead.and_then(|dead| self.of_dead(dead))).chain(self.unlisted.filter(|it| it.id == id));
+        all.filter(|absence| absence.is_recent(cx)).map(|absence| absence.since).min()
     }
 
-    fn note_unlisted(&mut self, id: NodeId, since: Instant) {
-        if self.unlisted.is_none_or(|(_, latest)| latest < since) {
-            self.unlisted = Some((id, since));
-        }
-    }
-
-    /// Stops waiting for a member that an operator has removed, also if the table still holds it as dead.
+    /// Ends the absence of a member that an operator has removed, also if the table still holds it as dead.
     pub(super) fn remove(&mut self, now: Instant, id: NodeId) {
         self.note_left(id, None);
-        self.unlisted.take_if(|(unlisted, _)| *unlisted == id);
+        self.unlisted.take_if(|unlisted| unlisted.id == id);
         if self.removed.is_full() {
             self.removed.remove(0);
         }
         self.removed.push((id, now));
-        debug_assert!(self.list.iter().all(|absence| absence.id != id), "no instance is awaited any more");
     }
 
-    /// Stops waiting for all processes outside the member table that were absent at `at`.
+    /// Ends the absences of all processes outside the member table that were absent at `at`.
     pub(super) fn remove_all(&mut self, at: Instant) {
         self.list.retain(|absence| absence.since > at);
-        self.unlisted.take_if(|(_, since)| *since <= at);
+        self.unlisted.take_if(|unlisted| unlisted.since <= at);
+    }
+}
+
+impl Return {
+    fn synced_at(&self, cx: &Context) -> Instant {
+        self.at + cx.params.probe_interval * CATCH_UP_PROBES
+    }
+
+    /// Whether the member, which was declared dead again at this time, may have been cut off before it was in sync.
+    fn was_cut_short(&self, cx: &Context, died_at: Instant) -> bool {
+        Absence::of(self.absence.id, died_at).start(cx) < self.synced_at(cx)
     }
 }
 
@@ -271,7 +289,11 @@ impl Absences {
 mod tests {
     use super::*;
     use crate::members::tests::{Fixture, addr, at, boot, id};
-    use crate::types::{Phase, Span};
+    use crate::types::Phase;
+
+    fn start_of_oldest(absences: &Absences, fx: &Fixture) -> Option<Instant> {
+        absences.oldest(&fx.cx, &fx.table, &fx.roster).map(|(start, _)| start)
+    }
 
     #[test]
     fn only_the_same_instance_or_address_ends_an_absence() {
@@ -283,14 +305,14 @@ mod tests {
         for (instance, address, ends, why) in cases {
             let fx = Fixture::new(Phase::Joined, 1);
             let mut absences = Absences::new(&fx.cx.params.limits);
-            absences.note(&fx.cx, &fx.table, id(1), at(0), Some((boot(instance), addr(address))));
-            assert_eq!(absences.note_return(&fx.table, MemberSlot::new(1)), ends.then_some(at(0)), "{why}");
-            assert_eq!(absences.absent(&fx.cx, &fx.table, &fx.roster).count(), usize::from(!ends), "{why}");
+            absences.note_joiner(&fx.cx, id(1), boot(instance), addr(address));
+            absences.note_up(&fx.cx, &fx.table, MemberSlot::new(1));
+            assert_eq!(start_of_oldest(&absences, &fx).is_none(), ends, "{why}");
         }
     }
 
     #[test]
-    fn the_dead_that_are_not_read_are_awaited() {
+    fn the_dead_that_are_not_read_count_from_the_first_death() {
         let last = DEAD_READ_MAX as u32 + 3;
         let mut fx = Fixture::new(Phase::Joined, last);
         for (members, ms) in [(last - 1..last, 1), (1..last - 1, 5), (last..last + 1, 9)] {
@@ -298,29 +320,27 @@ mod tests {
             members.for_each(|n| fx.kill(n));
         }
         let absences = Absences::new(&fx.cx.params.limits);
-        assert_eq!(
-            [0, 1].map(|ms| absences.absent_before(&fx.cx, &fx.table, &fx.roster, at(ms)).is_some()),
-            [false, true]
-        );
-        assert_eq!(absences.absent(&fx.cx, &fx.table, &fx.roster).map(|(_, since)| since).max(), Some(at(9)));
-        assert!(absences.is_absent(&fx.cx, &fx.table, id(last)));
+        assert_eq!([0, 1].map(|ms| absences.before(&fx.cx, &fx.table, &fx.roster, at(ms)).is_some()), [false, true]);
+        assert_eq!(absences.since(&fx.cx, &fx.table, id(last), None), Some(at(9)));
     }
 
     #[test]
-    fn a_successor_is_awaited_but_not_passed_on() {
-        let cases = [
-            (9, 1, false, "it has the address of the member that is up"),
-            (9, 9, true, "it runs elsewhere"),
-            (1, 1, true, "it is the member itself, which is being displaced"),
-        ];
-        for (instance, address, is_passed_on, why) in cases {
+    fn an_absence_goes_on_until_the_member_can_be_in_sync() {
+        for (seconds, dies_again, goes_on, why) in [
+            (1, false, true, "it has only just come back"),
+            (10, false, false, "it has had the time"),
+            (10, true, true, "it may have been cut off again at once"),
+            (60, true, false, "this is another absence"),
+        ] {
             let mut fx = Fixture::new(Phase::Joined, 1);
             let mut absences = Absences::new(&fx.cx.params.limits);
-            absences.note(&fx.cx, &fx.table, id(1), at(0), Some((boot(instance), addr(address))));
-            assert_eq!(absences.absent(&fx.cx, &fx.table, &fx.roster).count(), usize::from(is_passed_on), "{why}");
-            assert_eq!(absences.absent_before(&fx.cx, &fx.table, &fx.roster, at(0)), Some(id(1)), "{why}");
-            fx.set_now(at(0) + fx.cx.params.down_retention);
-            assert_eq!(absences.absent_before(&fx.cx, &fx.table, &fx.roster, at(0)), None, "{why}");
+            fx.set_now(at(5_000));
+            absences.note_return(&fx.cx, id(1), at(0));
+            fx.set_now(at(5_000) + fx.cx.params.probe_interval * seconds);
+            if dies_again {
+                fx.kill(1);
+            }
+            assert_eq!(start_of_oldest(&absences, &fx).is_some_and(|start| start < at(0)), goes_on, "{why}");
         }
     }
 
@@ -342,7 +362,7 @@ mod tests {
             if is_removed {
                 absences.remove(now, id(1));
             }
-            assert_eq!(absences.absent_before(&fx.cx, &fx.table, &fx.roster, cutoff), absent, "{why}");
+            assert_eq!(absences.before(&fx.cx, &fx.table, &fx.roster, cutoff), absent, "{why}");
         }
     }
 }

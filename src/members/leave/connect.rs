@@ -1,7 +1,5 @@
 //! Connects leaving and absences to the rest of [`Members`].
 
-use core::net::SocketAddr;
-
 use super::farewell::Farewell;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Sender, Timer};
@@ -10,7 +8,7 @@ use crate::members::sweeps::Sweep;
 use crate::members::table::LOCAL_SLOT;
 use crate::members::table::missing::Departure;
 use crate::members::updates::queue::Form;
-use crate::types::{BootId, DropReason, Instant, NodeId, Phase, Refusal};
+use crate::types::{DropReason, Instant, NodeId, Phase, Refusal};
 use crate::wire::{Claim, RawLeave, State};
 
 impl Members {
@@ -140,34 +138,18 @@ impl Members {
         }
     }
 
-    /// See `Absences::note`.
-    pub(crate) fn note_absence(
-        &mut self,
-        cx: &Context,
-        id: NodeId,
-        since: Instant,
-        process: Option<(BootId, SocketAddr)>,
-    ) {
-        self.absences.note(cx, &self.table, id, since, process)
-    }
-
-    /// See `Absences::absent`.
-    pub(crate) fn absent<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = (NodeId, Instant)> + 'a {
-        self.absences.absent(cx, &self.table, &self.roster)
-    }
-
-    /// See `Absences::absent_before`.
+    /// Returns a process that has been absent since `cutoff` or earlier, but for less than `down_retention`.
     pub(crate) fn absent_before(&self, cx: &Context, cutoff: Instant) -> Option<NodeId> {
-        self.absences.absent_before(cx, &self.table, &self.roster, cutoff)
+        self.absences.before(cx, &self.table, &self.roster, cutoff)
     }
 
-    /// See `Absences::inherit`.
-    pub(crate) fn inherit_absence(&mut self, cx: &Context, (id, since): (NodeId, Instant), stands_for_more: bool) {
-        self.absences.inherit(cx, &self.table, (id, since), stands_for_more)
-    }
-
-    /// See `Absences::has_absent_besides`.
-    pub(crate) fn has_absent_besides(&self, cx: &Context, joiner: SocketAddr) -> bool {
-        self.absences.has_absent_besides(cx, &self.table, &self.roster, joiner)
+    /// See `Absences::oldest`. The members of an unreachable zone count as absent for all of `down_retention`.
+    pub(crate) fn oldest_absence(&self, cx: &Context) -> Option<(Instant, Option<NodeId>)> {
+        let oldest = self.absences.oldest(cx, &self.table, &self.roster);
+        if self.zones.unreachable_len() == 0 {
+            return oldest;
+        }
+        let member = oldest.and_then(|(_, member)| member).or_else(|| self.missing.named().next().map(|it| it.id));
+        Some((cx.now() - cx.params.down_retention, member))
     }
 }

@@ -29,7 +29,7 @@ impl Members {
     /// Notes that a member has left with unconfirmed shared keys on its disk, so that their compaction waits for it.
     pub(crate) fn on_keys_kept(&mut self, cx: &Context, sender: Sender) {
         if sender.slot.is_some_and(|slot| self.table.get(slot).state == State::Left) {
-            self.absences.note_keys_kept(cx, &self.table, sender.id);
+            self.absences.note_keys_kept(cx, sender.id);
         }
     }
 }

@@ -3,7 +3,7 @@
 use arrayvec::ArrayVec;
 
 use crate::bounded::MemberSlot;
-use crate::types::{Instant, NodeId};
+use crate::types::{BootId, NodeId};
 
 /// The maximum number of changes that one call into `Members` may note. An update changes one member, and may remove
 /// other members from a full table.
@@ -25,8 +25,8 @@ pub(crate) enum MembershipChange {
     Forgotten(NodeId, MemberSlot),
     /// This node has begun another generation without a restart. The value is the former generation.
     Raised(u32),
-    /// A process that may hold unseen writes, and was missing since this time, is a member again.
-    Returned(Instant),
+    /// Another process of the same name has taken the place of this one in the member table.
+    Replaced(NodeId, BootId),
 }
 
 /// The membership changes that were not reported to the other components yet.

@@ -5,7 +5,7 @@ use core::num::NonZeroU16;
 use super::address::Address;
 use super::fingerprint::Inclusion;
 use crate::types::{BootId, Incarnation, Instant, NodeId, Span};
-use crate::wire::{Claim, State, shared_hash};
+use crate::wire::{Claim, State};
 
 /// The fields of a member that this node reads for each datagram and each claim, in one cache line.
 #[derive(Clone, Copy, Debug)]
@@ -72,12 +72,6 @@ pub enum Introduction {
 }
 
 impl Member {
-    /// Returns a hash of the node id and the boot id, which is the same at all nodes.
-    #[must_use]
-    pub fn instance_hash(&self) -> u64 {
-        shared_hash([self.id.as_u64(), self.boot.as_u64()].map(u64::to_le_bytes).as_flattened()).as_u64()
-    }
-
     /// Notes that the member does not know this node, usually because it has sent a whois.
     pub const fn note_whois(&mut self) {
         self.introduction = match self.introduction {

@@ -146,7 +146,6 @@ impl Members {
         self.remove_from_fingerprint(now, slot);
         let was_up = self.roster.is_up(slot);
         let table = &self.table;
-        self.roster.count_instance(table.get(slot), was_up, false);
         self.roster.remove(slot, |other| table.get(other).settles_or_down_at);
         self.update_cluster_timing(cx);
         let id = self.table.get(slot).id;

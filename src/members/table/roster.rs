@@ -37,9 +37,6 @@ pub struct Roster {
     /// The members that are down and have not left.
     dead: SlotSet<MemberSlot>,
     dead_len: u32,
-    /// No member has died later than this.
-    last_death_at: Instant,
-    instances_up: u64,
 }
 
 impl Roster {
@@ -57,8 +54,6 @@ impl Roster {
             up_marks: Marks::new(members),
             dead: SlotSet::new(members),
             dead_len: 0,
-            last_death_at: Instant::EARLIEST,
-            instances_up: 0,
         }
     }
 
@@ -90,21 +85,6 @@ impl Roster {
     #[must_use]
     pub fn is_down(&self, slot: MemberSlot) -> bool {
         (self.up_len..NONE).contains(&self.index_of[slot.index()])
-    }
-
-    /// Returns the sum of the [hashes](Member::instance_hash) of the members that are up.
-    #[must_use]
-    pub const fn instances_up(&self) -> u64 {
-        self.instances_up
-    }
-
-    /// Updates that sum.
-    pub fn count_instance(&mut self, member: &Member, was_up: bool, is_up: bool) {
-        match (was_up, is_up) {
-            (false, true) => self.instances_up = self.instances_up.wrapping_add(member.instance_hash()),
-            (true, false) => self.instances_up = self.instances_up.wrapping_sub(member.instance_hash()),
-            (true, true) | (false, false) => {}
-        }
     }
 
     /// Returns the slots of the up members, except those in distant (far) zones. Their order has no meaning.
@@ -187,7 +167,6 @@ impl Roster {
         if member.state == State::Dead {
             self.dead.insert(slot);
             self.dead_len += 1;
-            self.last_death_at = self.last_death_at.max(member.settles_or_down_at);
         }
     }
 
@@ -200,11 +179,6 @@ impl Roster {
     #[must_use]
     pub const fn dead_len(&self) -> u32 {
         self.dead_len
-    }
-
-    #[must_use]
-    pub const fn last_death_at(&self) -> Instant {
-        self.last_death_at
     }
 
     /// Removes a slot from the list of members that are up or from that of members that are down.

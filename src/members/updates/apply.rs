@@ -303,11 +303,12 @@ impl Members {
             self.absences.note_displaced(cx, &self.table, slot);
         }
         if before.state == State::Dead && profile.claim.state.is_up() {
-            self.changes.note(MembershipChange::Returned(before.settles_or_down_at));
+            self.absences.note_return(cx, before.id, before.settles_or_down_at);
+        }
+        if profile.boot != before.boot {
+            self.changes.note(MembershipChange::Replaced(before.id, before.boot));
         }
         self.table.set_profile(slot, profile);
-        self.roster.count_instance(&before, self.roster.is_up(slot), false);
-        self.roster.count_instance(self.table.get(slot), false, self.roster.is_up(slot));
         self.table.warn_when_texts_fill(cx, texts_before);
         if profile.boot == before.boot {
             // The instance is the same, so its packet counter and round-trip time are still valid.
@@ -436,7 +437,9 @@ impl Members {
                 self.absences.note_left(claim.subject, Some(boot));
             }
         } else if !was.is_up() {
-            self.changes.note(MembershipChange::Returned(was_since));
+            if was == State::Dead {
+                self.absences.note_return(cx, claim.subject, was_since);
+            }
             self.list_up(cx, slot);
         } else if was != claim.state {
             self.zones.update_ring(&self.table, slot);
@@ -475,7 +478,6 @@ impl Members {
     pub(in crate::members) fn list_up(&mut self, cx: &mut Context, slot: MemberSlot) {
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
-        self.roster.count_instance(table.get(slot), was_up, true);
         self.roster.set_up(slot, |other| table.get(other).settles_or_down_at);
         self.roster.describe(slot, table.get(slot));
         self.update_cluster_timing(cx);
@@ -483,9 +485,7 @@ impl Members {
         self.update_zone(cx, slot, true);
         self.note_presence(cx, slot, was_reachable);
         self.changes.note(MembershipChange::Up { slot, was_up });
-        if let Some(since) = self.absences.note_return(&self.table, slot) {
-            self.changes.note(MembershipChange::Returned(since));
-        }
+        self.absences.note_up(cx, &self.table, slot);
         self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
         self.arm_forget(cx);
     }
@@ -495,7 +495,6 @@ impl Members {
         self.table.get_mut(slot).settles_or_down_at = since;
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
-        self.roster.count_instance(table.get(slot), was_up, false);
         self.roster.set_down(slot, |other| table.get(other).settles_or_down_at);
         self.roster.describe(slot, table.get(slot));
         self.update_cluster_timing(cx);

@@ -126,8 +126,8 @@ impl Node {
     /// as it is still a [listed voter](Node::seated_voters), is [missing](Node::stranded), or blocks the
     /// [compaction of shared keys](Node::folding).
     pub(in crate::node) fn on_remove_command(&mut self, id: NodeId) -> Result<(), Refusal> {
-        let is_awaited =
-            self.states.store.has_shared_keys() && self.members.absences.is_absent(&self.cx, &self.members.table, id);
+        let is_awaited = self.states.store.has_shared_keys()
+            && self.members.absences.since(&self.cx, &self.members.table, id, None).is_some();
         let mut result = self.members.on_remove_command(&mut self.cx, id);
         let is_forgotten = matches!(result, Err(Refusal::UnknownMember));
         // Even if the member is up, another instance with its name may block the compaction of shared keys.

@@ -45,7 +45,7 @@ impl Node {
         members.missing.count() > 0
             || members.zones.unreachable_len() > 0
             || members.roster.dead().iter().next().is_some()
-            || members.absences.absent_before(cx, &members.table, &members.roster, cx.now()).is_some()
+            || members.absent_before(cx, cx.now()).is_some()
             || fences.as_ref().is_some_and(|fences| fences.has_forgotten_voters(members))
     }
 

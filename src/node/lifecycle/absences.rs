@@ -1,11 +1,12 @@
-//! Tells other members about *absent* processes: those that are not up, but may still run and hold writes of shared
-//! keys. A [fold](Node::folding) must wait for them.
+//! Notes the processes that may hold writes of shared keys although they are not up, and tells a joiner of the last
+//! [fold](Node::folding).
 
 use crate::context::{Outgoing, Sender};
 use crate::members::join::pages::write_page;
 use crate::members::messages::keys_kept;
 use crate::node::Node;
-use crate::state::messages::fold_notes::FoldNotes;
+use crate::node::extensions::write_record;
+use crate::state::messages::fold_notes::{self, RawFoldNotes};
 use crate::types::{DropReason, Phase};
 use crate::wire::{RawPageRequest, Writer};
 
@@ -20,26 +21,22 @@ impl Node {
         let is_taken =
             table.find(sender.id).is_some_and(|slot| table.get(slot).state.is_up() && table.addr(slot) != sender.addr);
         if raw.cursor.get() == 0 && sender.slot.is_none() && !is_taken && self.states.store.has_shared_keys() {
-            self.members.note_absence(&self.cx, sender.id, self.cx.now(), Some((sender.boot, sender.addr)));
+            self.members.absences.note_joiner(&self.cx, sender.id, sender.boot, sender.addr);
         }
         Ok(())
     }
 
-    /// Writes a page of the member list. If a joiner must be told about pending compactions of shared keys, absent
-    /// writers or estimated ages ([`FoldNotes`]), the first page has that instead of members.
+    /// Writes a page of the member list. If there are [notes](fold_notes), the first page has these instead of members.
     pub(in crate::node) fn write_page_with_notes(
         &mut self,
         outgoing: &Outgoing,
         page: (u64, u32, u8),
         writer: &mut Writer<'_>,
     ) {
-        let has_absent =
-            || self.states.store.has_shared_keys() && self.members.has_absent_besides(&self.cx, outgoing.to);
-        let is_needed = || self.states.writers.ended_era > 0 || self.states.estimates.has_any() || has_absent();
-        let has_notes = page.1 == 0 && is_needed();
-        write_page(&mut self.cx, &self.members, outgoing, page, has_notes, writer);
-        if has_notes {
-            self.states.write_fold_notes(&self.cx, &self.members, writer);
+        let notes = self.states.fold_notes().filter(|_| page.1 == 0);
+        write_page(&mut self.cx, &self.members, outgoing, page, notes.is_some(), writer);
+        if let Some(notes) = notes {
+            write_record(writer, fold_notes::CODE, notes);
         }
     }
 
@@ -52,23 +49,14 @@ impl Node {
         }
     }
 
-    /// Copies from the member whose list this node is fetching which compactions of shared keys it has promised to
-    /// accept, and which absent members may still hold writes.
-    pub(crate) fn on_fold_notes(&mut self, sender: Sender, notes: &FoldNotes<'_>) {
+    /// Takes the notes of the member whose list this node is fetching.
+    pub(crate) fn on_fold_notes(&mut self, sender: Sender, notes: &RawFoldNotes) {
         if self.cx.phase() != Phase::Joining
             && self.members.join.walk().is_none_or(|walk| walk.peer.boot != sender.boot)
         {
             self.cx.counters.late_answers += 1;
             return;
         }
-        self.states.on_fold_notes(&self.cx, notes.head());
-        for (absence, stands_for_more) in notes.absences(self.cx.now()) {
-            if absence.0 != sender.id || stands_for_more {
-                self.members.inherit_absence(&self.cx, absence, stands_for_more);
-            }
-        }
-        if notes.has_estimates(sender.id) {
-            self.states.estimates.note_source();
-        }
+        self.states.on_fold_notes(notes);
     }
 }

@@ -95,7 +95,7 @@ impl Node {
             Some(_) | None => {}
         }
         if review.affects_folds {
-            self.states.on_member_change(&mut self.cx, &self.members, None);
+            self.states.on_member_change(&mut self.cx, &self.members);
         }
         if review.tells_member && self.spreads_missing() {
             let (members, mut peer) = (&self.members, [MemberSlot::NONE]);

@@ -12,7 +12,7 @@ use crate::members::table::missing::{Departure, NAMED_MAX};
 use crate::node::Node;
 use crate::snapshot as format;
 use crate::snapshot::{Kind, RECORD_HEAD, RawMember, Record, RestoreError, put_with};
-use crate::types::{BootId, Incarnation, NodeId};
+use crate::types::{BootId, Incarnation, NodeId, Span};
 
 /// The most bytes that [`Node::write_majority`] appends.
 pub(super) const RECORDS_LEN_MAX: usize =
@@ -29,7 +29,26 @@ pub(super) fn member_of(record: &Record<'_>) -> Result<Known, RestoreError> {
     })
 }
 
+/// Returns for how long the member in a record has been absent at the time `wall_ms`, if it was when the record was written.
+pub(super) fn absence_of(record: &Record<'_>, wall_ms: u64) -> Option<Span> {
+    let since = u64::from_le_bytes(*record.body.get(size_of::<RawMember>()..)?.first_chunk()?);
+    // The clock may have gone back, or have been 0.
+    Some(Span::millis(wall_ms.wrapping_sub(since).cast_signed().clamp(0, u32::MAX.into()).cast_unsigned()))
+}
+
 impl Node {
+    /// Returns the wall clock at which the absence of a known member began, so that a restart does not renew it. Returns `None`
+    /// for a member that is up, or has gone for good.
+    pub(super) fn absent_since(&self, known: &Known, wall_ms: u64) -> Option<u64> {
+        let Self { cx, members, .. } = self;
+        if members.table.find(known.id).is_some_and(|slot| members.roster.is_up(slot)) {
+            return None;
+        }
+        let age = members.absences.since(cx, &members.table, known.id, None).map(|since| cx.now().since(since));
+        let age = age.or(known.presence.is_awaited().then_some(Span::millis(u32::MAX.into())))?;
+        Some(wall_ms.wrapping_sub(age.as_millis()))
+    }
+
     /// Tells the node that the snapshot from which it was [restored](Node::restore) is a copy or a backup. Call this before
     /// [`Node::join`]. [`folder`](crate::folder) does so by itself.
     ///

@@ -2,7 +2,7 @@
 
 use zerocopy::little_endian::U64;
 
-use super::majority::member_of;
+use super::majority::{absence_of, member_of};
 use super::moved::Origin;
 use crate::members::join::recall::Presence;
 use crate::members::table::encode_tags;
@@ -13,7 +13,6 @@ use crate::snapshot as format;
 use crate::snapshot::{Kind, RawBegin, RawOwn, Record, RestoreError};
 use crate::state::disk::format_1;
 use crate::state::disk::snapshot_pages::PageFault;
-use crate::state::messages::fold_notes::RawFoldNotes;
 use crate::state::store::Budget;
 use crate::types::{Incarnation, Instant, Name, Phase, Span};
 use crate::wire::StatePage;
@@ -24,7 +23,6 @@ struct Frame<'a> {
     own: RawOwn,
     configured_tags: &'a [u8],
     tags: &'a [u8],
-    pledges: &'a [u8],
     key_fingerprints: Option<&'a [u8]>,
     wall_ms: u64,
 }
@@ -32,7 +30,7 @@ struct Frame<'a> {
 impl<'a> Frame<'a> {
     fn read(snapshot: &'a [u8]) -> Result<Self, RestoreError> {
         let (mut begin, mut own, mut wall_ms) = (None, None, 0);
-        let (mut configured_tags, mut tags, mut pledges): (&[u8], &[u8], &[u8]) = (&[], &[], &[]);
+        let (mut configured_tags, mut tags): (&[u8], &[u8]) = (&[], &[]);
         let mut key_fingerprints = None;
         format::read(snapshot, |record| {
             match record.kind {
@@ -41,10 +39,14 @@ impl<'a> Frame<'a> {
                 Kind::Own => own = Some(record.fields()?),
                 Kind::ConfiguredTags => configured_tags = record.body,
                 Kind::Tags => tags = record.body,
-                Kind::Pledges if record.body.len() < size_of::<RawFoldNotes>() => return Err(record.malformed()),
-                Kind::Pledges => pledges = record.body,
                 Kind::End => wall_ms = record.fields::<U64>()?.get(),
-                Kind::Member | Kind::NewMembers | Kind::Clock | Kind::Page | Kind::Log | Kind::Removal => {}
+                Kind::Pledges
+                | Kind::Member
+                | Kind::NewMembers
+                | Kind::Clock
+                | Kind::Page
+                | Kind::Log
+                | Kind::Removal => {}
                 Kind::Missing | Kind::NamedSeats | Kind::Seating => {}
             }
             Ok(())
@@ -52,7 +54,7 @@ impl<'a> Frame<'a> {
         let has_next_generation = |own: &RawOwn| own.generation.get() < u32::MAX;
         let (begin, own) =
             begin.zip(own.filter(has_next_generation)).ok_or(RestoreError::Malformed { at: snapshot.len() })?;
-        Ok(Self { begin, own, configured_tags, tags, pledges, key_fingerprints, wall_ms })
+        Ok(Self { begin, own, configured_tags, tags, key_fingerprints, wall_ms })
     }
 }
 
@@ -97,10 +99,11 @@ impl Node {
         // Apply the pages as a joining node would. The counters are restored afterwards, since nothing was received.
         let counters = self.cx.counters.clone();
         self.members.set_phase(&mut self.cx, Phase::Joining);
-        self.states.begin_restore(&mut self.cx, frame.pledges);
+        self.states.begin_restore(&mut self.cx);
         // Even if the clock has gone back, the time between a page and the last addition has passed.
         let wall_ms = wall_ms.max(frame.wall_ms);
-        let restored = self.restore_records(&frame, snapshot).and_then(|()| self.add_downtime(wall_ms, snapshot));
+        let restored =
+            self.restore_records(&frame, wall_ms, snapshot).and_then(|()| self.add_downtime(wall_ms, snapshot));
         self.hide_expired();
         self.states.end_restore(&mut self.cx);
         self.members.set_phase(&mut self.cx, Phase::Idle);
@@ -166,7 +169,7 @@ impl Node {
     }
 
     /// Applies the members and the replicated state, as they were when the snapshot was written.
-    fn restore_records(&mut self, frame: &Frame<'_>, snapshot: &[u8]) -> Result<(), RestoreError> {
+    fn restore_records(&mut self, frame: &Frame<'_>, wall_ms: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
         format::read(snapshot, |record| {
             match record.kind {
                 Kind::Member => {
@@ -176,8 +179,10 @@ impl Node {
                         if known.presence == Presence::Up {
                             self.states.estimates.add_witness(known.id, known.boot);
                         }
-                        if known.presence.is_awaited() {
-                            self.members.note_absence(&self.cx, known.id, self.cx.now(), None);
+                        if let Some(age) = absence_of(&record, wall_ms) {
+                            self.members.absences.note_member(&self.cx, known.id, self.cx.now() - age);
+                        } else if known.presence.is_awaited() {
+                            self.members.absences.note_recalled(&self.cx, known.id);
                         }
                     }
                 }

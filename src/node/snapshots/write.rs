@@ -11,7 +11,6 @@ use crate::node::Node;
 use crate::seal::KeyId;
 use crate::snapshot::{Kind, RECORD_HEAD, RawBegin, RawLog, RawMember, RawOwn, put};
 use crate::state::disk::snapshot_pages::PAGE_BYTES;
-use crate::state::messages::fold_notes::RawFoldNotes;
 use crate::state::store::{Budget, Store};
 use crate::types::{Instant, NAME_MAX};
 use crate::wire::{RawAddr, RawStatePage, STATE_ENTRY_MAX};
@@ -107,7 +106,7 @@ const fn snapshot_len(entries: usize, bytes: usize, logs: usize, members: usize)
     content
         + (content / PAGE_BYTES + entries / 200) * page
         + logs * (page + RECORD_HEAD + size_of::<RawLog>())
-        + members * (RECORD_HEAD + size_of::<RawMember>())
+        + members * (RECORD_HEAD + size_of::<RawMember>() + size_of::<u64>())
         + FRAME_LEN_MAX
 }
 
@@ -244,7 +243,8 @@ impl Node {
                     addr: RawAddr::new(known.addr),
                     presence: known.presence as u8,
                 };
-                put(out, Kind::Member, &[member.as_bytes()]);
+                let absent_since = self.absent_since(&known, wall_ms).map(u64::to_le_bytes);
+                put(out, Kind::Member, &[member.as_bytes(), absent_since.as_slice().as_flattened()]);
             }
             Step::State => {
                 if core::mem::replace(&mut writing.wall_ms, wall_ms) != wall_ms {
@@ -283,12 +283,10 @@ impl Node {
             instance_count: shorts.len() as u8,
             instances: core::array::from_fn(|nth| shorts.get(nth).copied().unwrap_or(0).into()),
         };
-        let notes = RawFoldNotes::of(&self.states, self.cx.now());
         let out = &mut snapshots.records;
         put(out, Kind::Own, &[own.as_bytes()]);
         put(out, Kind::ConfiguredTags, &[&snapshots.configured_tags]);
         put(out, Kind::Tags, &[self.members.table.texts(LOCAL_SLOT).2]);
-        put(out, Kind::Pledges, &[notes.as_bytes()]);
         self.write_majority(out);
         self.write_key_fingerprints(snapshots.origin.as_ref(), out);
     }

@@ -149,10 +149,8 @@ excuses! {
     FOLD_WHILE_STRANDED = "fold_while_stranded" for "room" in "partitions.md#stranded-agents",
     /// A member holds three times `limits.state_keys`, so that it lacks entries which a fold needs.
     FOLD_IN_FULL_STORE = "fold_in_full_store" for "room" in "keys.md#a-full-store",
-    /// The history ends before `down_retention` does.
+    /// The history ends before `down_retention` does, and a node names the member that holds up the fold.
     FOLD_AWAITS_ABSENT = "fold_awaits_absent" for "room" in "keys.md#folds",
-    /// A whole zone has crashed, and the history ends before `zones.down_after` does.
-    FOLD_AWAITS_ZONE = "fold_awaits_zone" for "room" in "keys.md#folds",
 
     /// An operator has removed members, and a partition has followed or gone on.
     SMALLER_SIDE_REMOVES = "smaller_side_removes" for "larger_side_keeps" in "partitions.md#stranded-agents",

@@ -27,10 +27,7 @@ pub(crate) fn unfolded<O: Observer>(
     let members: Vec<(HostId, &Node)> = world.running().filter(|(_, node)| node.phase() == Phase::Joined).collect();
     let is_stranded = may_be_stranded(world) && members.iter().any(|(_, node)| node.stranded().is_some());
     let excuse = members.iter().find_map(|(_, node)| obstacle(node, &members));
-    let excuse = excuse.or(lack_of_seats).or(first_of([
-        (Excuse::FOLD_WHILE_STRANDED, is_stranded),
-        (Excuse::FOLD_AWAITS_ZONE, members.iter().any(|(_, node)| awaits_lost_zone(world, node))),
-    ]));
+    let excuse = excuse.or(lack_of_seats).or(is_stranded.then_some(Excuse::FOLD_WHILE_STRANDED));
     let judge = |(host, node): &(HostId, &Node)| Some((*host, judgements.judge("room", wrong(node), excuse)?));
     violations([(Check::Capacity, members.iter().filter_map(judge).collect())], world.now())
 }
@@ -47,15 +44,6 @@ fn may_be_stranded<O: Observer>(world: &World<O>) -> bool {
     world.hosts().filter(votes).filter(is_member).count() * 2 <= names.len()
 }
 
-/// Returns whether a fold waits for a member of a zone in which nothing runs, and that is given up only after the history.
-fn awaits_lost_zone<O: Observer>(world: &World<O>, node: &Node) -> bool {
-    let Some(awaited) = world.hosts().find(|host| Some(world.id(*host)) == node.folding().waits_for) else {
-        return false;
-    };
-    let is_lost = world.running().all(|(host, _)| world.zone(host) != world.zone(awaited));
-    is_lost && Span::from(node.params().zone_links.down_after()) > RETENTION_MAX
-}
-
 /// Returns the reason for which a node cannot fold for long, if there is one.
 fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
     let params = node.params();
@@ -66,7 +54,7 @@ fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
     first_of([
         (Excuse::FOLD_WITHOUT_MAJORITY, lacks_majority),
         (Excuse::FOLD_IN_FULL_STORE, lacks_room_for(node, checkpoint_len(node))),
-        (Excuse::FOLD_AWAITS_ABSENT, params.down_retention > RETENTION_MAX),
+        (Excuse::FOLD_AWAITS_ABSENT, params.down_retention > RETENTION_MAX && node.folding().waits_for.is_some()),
     ])
 }
 

@@ -12,7 +12,7 @@ use crate::state::installed::replaces;
 use crate::state::manifest::{Checkpoint, Line};
 use crate::state::reader::Reader;
 use crate::state::shared::values::{Held, is_set};
-use crate::state::store::{FEW, LogId, LogKind, Stamp, Store};
+use crate::state::store::{FEW, LogId, Stamp, Store};
 use crate::types::{BootId, Instant, NodeId};
 
 /// The room for the keys that wait to be reported, in bytes for each key of `limits.state_keys`.
@@ -185,27 +185,11 @@ impl Dropped {
         self.rival = Some(Rival { era: former.era(), lost_at: now });
     }
 
-    /// Reports a contribution that stays valid beside the installed checkpoint, but may not have its intended effect:
-    ///
-    /// - It unsets [totals](crate::state::shared) that the checkpoint has merged without this unset.
-    /// - It reappears, because the checkpoint that had folded its log has lost against a concurrent one.
-    pub(in crate::state) fn report_if_late(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
-        let Some((installed, held)) = keys.installed.get().zip(keys.held_at(slot)) else { return };
-        let (id, record) = (held.stamp.log(), keys.store.log(keys.store.get(slot).log()));
-        let is_unknown = || held.stamp.version > installed.version_of(keys.store, id);
-        let is_late = match id.kind() {
-            LogKind::Totals => {
-                held.named_stamps().any(|named| keys.installed.has_folded(keys.store, &named))
-                    && held.named_stamps().all(|named| named.log() != installed.id)
-                    && keys.contribution_in(installed.id, held.key).is_some()
-                    && is_unknown()
-            }
-            LogKind::Values => false,
-            LogKind::Named | LogKind::Checkpoint => return,
-        };
-        let comes_back =
-            self.rival.is_some_and(|rival| id.era() <= rival.era && record.owner_down_since >= rival.lost_at);
-        if is_late || comes_back {
+    /// Reports a contribution that reappears, because the checkpoint that had folded its log has lost against a concurrent one.
+    pub(in crate::state) fn report_if_back(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
+        let record = keys.store.log(keys.store.get(slot).log());
+        let is_back = |rival: Rival| record.id().era() <= rival.era && record.owner_down_since >= rival.lost_at;
+        if self.rival.is_some_and(is_back) && record.id().kind().is_of_writer() && keys.held_at(slot).is_some() {
             self.report(counters, keys, slot);
         }
     }

@@ -1,11 +1,15 @@
 //! A store with logs of counters, for the unit tests of folds.
 
-use super::kept::FoldMarks;
-use super::lineage::Eras;
+use super::horizon::{Changes, Logs};
+use super::lineage::Ranks;
 use super::make::{Maker, Next};
+use super::selection::FoldMarks;
 use crate::bounded::LogSlot;
 use crate::config::Limits;
+use crate::context::Context;
 use crate::events::Key;
+use crate::members::Members;
+use crate::members::tests::lone_node;
 use crate::state::disk::estimates::Estimates;
 use crate::state::encoding::{ContributionHead, ContributionWriter};
 use crate::state::installed::Installed;
@@ -29,14 +33,19 @@ pub(super) struct Keys {
     pub limits: Limits,
     pub store: Store,
     pub installed: Installed,
+    pub changes: Changes,
     estimates: Estimates,
+    cx: Context,
+    members: Members,
 }
 
 impl Keys {
     pub fn new(state_keys: u32) -> Self {
         let limits = Limits { state_keys, ..Limits::default() };
         let estimates = Estimates::new(Store::entry_slots(&limits), Instant::ZERO);
-        Self { store: Store::new(&limits), installed: Installed::default(), estimates, limits }
+        let (cx, members) = lone_node(&limits);
+        let (store, installed, changes) = (Store::new(&limits), Installed::new(&limits), Changes::new(&limits));
+        Self { limits, store, installed, changes, estimates, cx, members }
     }
 
     /// Returns the name of the counter with this number.
@@ -46,6 +55,10 @@ impl Keys {
 
     pub const fn reader(&self) -> Reader<'_> {
         Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed }
+    }
+
+    pub const fn logs(&self) -> Logs<'_> {
+        Logs { keys: self.reader(), cx: &self.cx, members: &self.members, changes: &self.changes }
     }
 
     pub fn held_in(&self, log: LogSlot) -> impl Iterator<Item = Held<'_>> {
@@ -69,11 +82,11 @@ impl Keys {
 
     /// Writes a checkpoint of the logs up to `era`, without installing it.
     pub fn make(&mut self, era: u32) -> Checkpoint {
-        let (marks, eras) = (&mut FoldMarks::new(&self.limits), &mut Eras::new(&self.limits));
-        let mut maker = Maker::new(checkpoint_of(era), marks);
+        let (marks, ranks) = (&mut FoldMarks::new(&self.limits), &mut Ranks::new(&self.limits));
+        let mut maker = Maker::new(checkpoint_of(era), Instant::ZERO, marks);
         let (log, mut buf) = (self.add_log(checkpoint_of(era)), vec![0; Store::entry_len_max(&self.limits)]);
         while let Next::Entry { key, len, nature } =
-            finish(|budget| maker.next(self.reader(), &self.limits, (marks, eras), budget, &mut buf))
+            finish(|budget| maker.next(self.logs(), (marks, ranks), budget, &mut buf))
         {
             self.append(log, key, &buf[..len], nature);
         }

@@ -23,13 +23,15 @@ pub(super) struct Install {
     me: Installer,
     /// Whether the former checkpoint has writes that the new one may lack.
     is_rival: bool,
-    /// Whether this node has verified the proposal's digests, and had the checkpoint's parent. No value changes then.
+    /// Whether this node had the leader's logs and its parent checkpoint. No value changes then.
     is_expected: bool,
     stage: Stage,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
+    /// Reports the unsets that were too late for the former checkpoint. The new one may count them as applied.
+    Report,
     /// Finds out whether the new checkpoint contains the former one.
     Compare(Ancestry),
     /// Reports the writes that are lost, and dooms the logs and entries that the checkpoint replaces.
@@ -49,6 +51,8 @@ struct LogPlan {
     lost_after: Option<u64>,
     /// Whether each entry may have targets that need a look.
     reads_all: bool,
+    /// Whether the log stays, and may have unsets that cancel totals of the checkpoint.
+    may_cancel: bool,
 }
 
 impl States {
@@ -69,8 +73,8 @@ impl States {
             self.store.discard(draft);
         }
         let me = folds.dropped.installer(cx.me.boot, new.seal.parent == self.installed.id());
-        let stage = Stage::Compare(Ancestry::default());
-        folds.install = Some(Install { new, me, is_rival: false, is_expected: false, stage });
+        folds.install = Some(Install { new, me, is_rival: false, is_expected: false, stage: Stage::Report });
+        folds.asked.question = None;
         // From now on, the logs that it replaces get no more entries.
         self.installed.prepare(new);
         self.writers.end_era(new.id.era());
@@ -80,7 +84,7 @@ impl States {
     /// Takes the next steps of the installation, if there is one.
     pub(in crate::state) fn continue_install(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         while let Some(mut install) = self.folds.install.filter(|_| budget.left() > 0) {
-            let next = self.install_step(cx, &mut install, budget);
+            let next = self.install_step(cx, members, &mut install, budget);
             self.folds.install = next.map(|stage| Install { stage, ..install });
             if next.is_none() {
                 self.note_need(cx, members, Change::Other);
@@ -95,8 +99,18 @@ impl States {
     }
 
     /// Works until the budget is spent or the stage ends. Returns the stage to continue with.
-    fn install_step(&mut self, cx: &mut Context, install: &mut Install, budget: &mut Budget) -> Option<Stage> {
+    fn install_step(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        install: &mut Install,
+        budget: &mut Budget,
+    ) -> Option<Stage> {
         Some(match install.stage {
+            Stage::Report => match self.report_late_unsets(cx, budget) {
+                Some(()) => Stage::Compare(Ancestry::default()),
+                None => Stage::Report,
+            },
             Stage::Compare(mut ancestry) => {
                 if let Some(former) = self.installed.get().filter(|_| install.me.doubts_former()) {
                     let Some(is_contained) = ancestry.step(&self.store, &former, &install.new, budget) else {
@@ -128,7 +142,7 @@ impl States {
                 self.store.end_doom();
                 Stage::Review(EntrySlot::FIRST)
             }
-            Stage::Review(from) => Stage::Review(self.review_entries(cx, install, from, budget)?),
+            Stage::Review(from) => Stage::Review(self.review_entries(cx, members, install, from, budget)?),
         })
     }
 
@@ -162,15 +176,18 @@ impl States {
                             install.me.lost_after(store, &install.new, id, line)
                         },
                         reads_all: folded_upto > 0 || is_replaced && id.kind() == LogKind::Values,
+                        may_cancel: !is_replaced && id.kind() == LogKind::Totals,
                     };
-                    let visits_all = plan.reads_all || is_replaced && id.kind() == LogKind::Totals;
+                    let visits_all = plan.reads_all || id.kind() == LogKind::Totals;
                     if let Some(after) = if visits_all { Some(0) } else { plan.lost_after } {
                         tour.enter(store, log, after);
                     }
                     if is_replaced {
+                        self.store.log_mut(log).is_writable = false;
                         self.store.doom_log(log);
                     }
                 }
+                Stop::Entry(slot) if plan.may_cancel => self.cancel_total(&install.new, slot, budget),
                 Stop::Entry(slot) if self.store.get(slot).is_shared() => {
                     let (has_moved, stamp) = (self.store.note_doom(slot), self.store.stamp_of(slot));
                     let is_dropped = plan.lost_after.is_some_and(|after| stamp.version > after);
@@ -214,7 +231,8 @@ impl States {
     fn switch_to(&mut self, cx: &Context, install: &mut Install) {
         let (new, former) = (install.new, self.installed.id());
         let has_dropped_early = core::mem::take(&mut self.garbage.has_dropped_early);
-        install.is_expected = self.folds.votes.has_checked(new.id) && new.seal.parent == former && !has_dropped_early;
+        let has_same_input = self.folds.has_confirmed(new.id) && new.seal.parent == former;
+        install.is_expected = has_same_input && !has_dropped_early && !self.folds.has_evicted;
         self.garbage.changed_checkpoint = if install.is_expected { None } else { former };
         if let (Some(former), true) = (former, install.is_rival) {
             self.folds.dropped.note_rival(cx.now(), former);
@@ -222,8 +240,7 @@ impl States {
         self.installed.set(new);
         self.store.note_installed(new.log);
         self.store.hide_doomed();
-        self.folds.on_installed(new.id);
-        self.writers.end_era_of(new.id, &self.installed);
+        self.folds.on_installed();
         self.peer_check.restart(&self.store, cx.me.id);
     }
 
@@ -233,6 +250,7 @@ impl States {
     fn review_entries(
         &mut self,
         cx: &mut Context,
+        members: &Members,
         install: &Install,
         mut from: EntrySlot,
         budget: &mut Budget,
@@ -248,7 +266,10 @@ impl States {
                 budget.spend_on(&self.store, slot);
             }
             let (folds, keys) = self.folds_and_keys();
-            folds.dropped.report_if_late(&mut cx.counters, keys, slot);
+            folds.dropped.report_if_back(&mut cx.counters, keys, slot);
+            if is_unset {
+                self.note_if_late(cx, members, slot);
+            }
             if self.store.get(slot).log() == install.new.log && !install.is_expected {
                 budget.spend(Budget::SEARCH);
                 self.emit_changed(cx, slot, false);

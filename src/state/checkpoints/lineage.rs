@@ -17,23 +17,27 @@ const KEYS_PER_LOG: usize = 2;
 /// The inherited writer logs take at most `limits.state_bytes` divided by this number.
 const BYTES_PART: usize = 32;
 
-/// The eras from which on a manifest inherits lines. The oldest lines go first, so its length is bounded.
+/// Orders the lines by the fold that replaced their logs, and then by era. A log that ran for long has an early era.
+fn rank(line: &Line) -> u64 {
+    u64::from(!line.repeats) << 32 | u64::from(line.upto.log().era())
+}
+
+/// The [ranks](rank) from which on a manifest inherits lines. The oldest lines go first, so its length is bounded.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Lineage {
-    checkpoints_from: u32,
-    logs_from: u32,
+    checkpoints_from: u64,
+    logs_from: u64,
 }
 
 impl Lineage {
     /// Whether the new manifest repeats a line of the parent's.
     pub fn inherits(self, line: &Line) -> bool {
-        let log = line.upto.log();
-        match log.kind() {
+        match line.upto.log().kind() {
             // A log under a member's own name has no era by which a checkpoint could tell that it was replaced. So all
             // later checkpoints list it.
             LogKind::Named => true,
-            LogKind::Checkpoint => log.era() >= self.checkpoints_from,
-            LogKind::Values | LogKind::Totals => line.fate == Fate::Folded && log.era() >= self.logs_from,
+            LogKind::Checkpoint => rank(line) >= self.checkpoints_from,
+            LogKind::Values | LogKind::Totals => line.fate == Fate::Folded && rank(line) >= self.logs_from,
         }
     }
 }
@@ -46,14 +50,14 @@ const fn logs_max(limits: &Limits) -> usize {
     if wanted < of_bytes { wanted } else { of_bytes }
 }
 
-/// The newest eras of the lines that were read so far, the oldest of them on top.
+/// The newest ranks of the lines that were read so far, the oldest of them on top.
 #[derive(Debug)]
-pub(super) struct Eras {
-    checkpoints: BinaryHeap<Reverse<u32>>,
-    logs: BinaryHeap<Reverse<u32>>,
+pub(super) struct Ranks {
+    checkpoints: BinaryHeap<Reverse<u64>>,
+    logs: BinaryHeap<Reverse<u64>>,
 }
 
-impl Eras {
+impl Ranks {
     pub fn new(limits: &Limits) -> Self {
         Self {
             checkpoints: BinaryHeap::with_capacity(ANCESTORS_MAX + 1),
@@ -62,21 +66,21 @@ impl Eras {
     }
 
     pub const fn memory_bytes(limits: &Limits) -> usize {
-        (ANCESTORS_MAX + logs_max(limits) + 2) * size_of::<u32>()
+        (ANCESTORS_MAX + logs_max(limits) + 2) * size_of::<u64>()
     }
 }
 
 /// A [job](crate::state::jobs) that selects the lines of the parent.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Selection {
+pub(super) struct Inheritance {
     next_line: u32,
     found: Lineage,
 }
 
-impl Selection {
-    pub fn new(eras: &mut Eras) -> Self {
-        eras.checkpoints.clear();
-        eras.logs.clear();
+impl Inheritance {
+    pub fn new(ranks: &mut Ranks) -> Self {
+        ranks.checkpoints.clear();
+        ranks.logs.clear();
         Self::default()
     }
 
@@ -86,23 +90,23 @@ impl Selection {
         parent: &Checkpoint,
         store: &Store,
         limits: &Limits,
-        eras: &mut Eras,
+        ranks: &mut Ranks,
         budget: &mut Budget,
     ) -> Option<Lineage> {
         while let Some(line) = parent.line(store, self.next_line) {
             budget.take(Budget::SEARCH).then_some(())?;
             self.next_line += 1;
-            let (era, Lineage { checkpoints_from, logs_from }) = (line.upto.log().era(), &mut self.found);
+            let (rank, Lineage { checkpoints_from, logs_from }) = (rank(&line), &mut self.found);
             match (line.fate, line.upto.log().kind()) {
                 (Fate::Kept, _) | (_, LogKind::Named) => {}
-                (_, LogKind::Checkpoint) => add_era(
-                    era,
+                (_, LogKind::Checkpoint) => add_rank(
+                    rank,
                     ANCESTORS_MAX.min(Store::own_logs_max(limits)),
-                    &mut eras.checkpoints,
+                    &mut ranks.checkpoints,
                     checkpoints_from,
                 ),
                 (_, LogKind::Values | LogKind::Totals) => {
-                    add_era(era, logs_max(limits).min(Store::own_logs_max(limits)), &mut eras.logs, logs_from)
+                    add_rank(rank, logs_max(limits).min(Store::own_logs_max(limits)), &mut ranks.logs, logs_from)
                 }
             }
         }
@@ -110,9 +114,9 @@ impl Selection {
     }
 }
 
-/// Adds an era to the newest ones, and raises `first` so that at most `max` of all eras are as high.
-fn add_era(era: u32, max: usize, newest: &mut BinaryHeap<Reverse<u32>>, first: &mut u32) {
-    newest.push(Reverse(era));
+/// Adds a rank to the newest ones, and raises `first` so that at most `max` of all ranks are as high.
+fn add_rank(rank: u64, max: usize, newest: &mut BinaryHeap<Reverse<u64>>, first: &mut u64) {
+    newest.push(Reverse(rank));
     if let Some(Reverse(dropped)) = (newest.len() > max).then(|| newest.pop()).flatten() {
         *first = dropped.saturating_add(1).max(*first);
     }
@@ -123,17 +127,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_eras_stay() {
-        let cases: [(&[u32], u32, &str); 4] = [
+    fn the_newest_ranks_stay() {
+        let cases: [(&[u64], u64, &str); 4] = [
             (&[], 0, "there are none"),
             (&[5, 3, 4], 0, "all fit"),
-            (&[5, 3, 4, 3], 4, "equal eras go together"),
+            (&[5, 3, 4, 3], 4, "equal ranks go together"),
             (&[9, 1, 8, 2, 7, 3, 6, 4, 5, 10], 8, "they come in any order"),
         ];
-        for (eras, expected, reason) in cases {
+        for (ranks, expected, reason) in cases {
             let (mut newest, mut first) = (BinaryHeap::new(), 0);
-            eras.iter().for_each(|era| add_era(*era, 3, &mut newest, &mut first));
-            assert_eq!((first, newest.len()), (expected, eras.len().min(3)), "{reason}");
+            ranks.iter().for_each(|rank| add_rank(*rank, 3, &mut newest, &mut first));
+            assert_eq!((first, newest.len()), (expected, ranks.len().min(3)), "{reason}");
         }
     }
 }

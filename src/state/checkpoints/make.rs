@@ -1,11 +1,12 @@
-//! Computes the entries of a checkpoint that all members have confirmed: the totals, the manifest, and the seal.
+//! Computes the entries of a checkpoint: the manifest, the totals, and the seal.
 
 use arrayvec::ArrayVec;
 
-use super::digests::{Watch, is_covered};
-use super::kept::{FoldMarks, KeptLogs};
-use super::lineage::{Eras, Lineage, Selection};
-use crate::bounded::{EntrySlot, LogSlot, Marks};
+use super::checksums::{checksum_of, is_unset_of_totals};
+use super::horizon::Logs;
+use super::lineage::{Inheritance, Lineage, Ranks};
+use super::selection::{FoldMarks, Selection};
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::config::Limits;
 use crate::events::Key;
 use crate::state::encoding::{ContributionHead, ContributionWriter};
@@ -14,7 +15,7 @@ use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::{Held, clamped, extreme};
 use crate::state::store::{Budget, KeyWalk, LogCursor, LogId, LogKind, Stamp, Store};
-use crate::types::{Class, MergeRule, NodeId};
+use crate::types::{Class, Instant, MergeRule, NodeId};
 use crate::wire::{KEY_MAX, Nature};
 
 /// The maximum number of logs that one entry of a checkpoint's manifest lists. Such an entry fits any datagram.
@@ -23,24 +24,28 @@ const PLAIN: Nature = Nature { class: Class::Normal, durable: true, shared: fals
 
 /// A [job](crate::state::jobs) that returns the entries of a new checkpoint, one after the other.
 ///
-/// The totals of two keys may be from different moments. That does no harm while `watch` has seen no change: each unset
-/// that arrives then lists the checkpoint too, and so has the same effect whether or not the total includes its targets.
+/// The totals of two keys may be from different moments. That does no harm: the manifest comes first, so it claims no unset
+/// that a total lacks, and a later unset cancels the total by its [checksum](super::checksums).
 #[derive(Debug)]
 pub(super) struct Maker {
-    pub watch: Watch,
+    id: LogId,
+    horizon: Instant,
     stage: Stage,
+    seal: Option<Seal>,
+    /// Whether the input has changed, so that the checkpoint must be discarded.
+    pub is_spoiled: bool,
 }
 
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "there is only one, and nothing is allocated after the start")]
 enum Stage {
-    Kept(KeptLogs),
+    Select(Selection),
+    Lineage(Inheritance),
+    Manifest(Manifest),
     /// The totals of the keys from this slot on come next.
     Totals(EntrySlot),
     /// The total of one key, and the slot at which the search for keys continues.
     Total(KeyWalk, Total, EntrySlot),
-    Lineage(Selection),
-    Manifest(Manifest),
     Done,
 }
 
@@ -65,42 +70,67 @@ impl Next {
 
 impl Maker {
     /// Begins the checkpoint with this id.
-    pub fn new(id: LogId, marks: &mut FoldMarks) -> Self {
-        Self { watch: Watch::new(id.era(), Some(id)), stage: Stage::Kept(KeptLogs::new(id.era(), marks)) }
+    pub fn new(id: LogId, horizon: Instant, marks: &mut FoldMarks) -> Self {
+        let stage = Stage::Select(Selection::new(horizon, id.era(), marks));
+        Self { id, horizon, stage, seal: None, is_spoiled: false }
+    }
+
+    /// Notes that a log has changed or gone. `is_new` says that the manifest may have passed its place.
+    pub fn note_log(&mut self, log: LogId, is_selected: bool, is_new: bool) {
+        self.is_spoiled |= is_selected || is_new && log.kind().is_of_writer() && log.era() <= self.id.era();
+    }
+
+    /// Notes an unset. If its key is being added up, the total may have a part of its targets, which it could not cancel.
+    pub fn note_unset(&mut self, key: &[u8]) {
+        self.is_spoiled |= matches!(&self.stage, Stage::Total(walk, ..) if walk.key.as_bytes() == key);
     }
 
     /// Writes the value of the next entry into `buf`. Returns `None` if the budget is spent.
     pub fn next(
         &mut self,
-        keys: Reader<'_>,
-        limits: &Limits,
-        (marks, eras): (&mut FoldMarks, &mut Eras),
+        logs: Logs<'_>,
+        (marks, ranks): (&mut FoldMarks, &mut Ranks),
         budget: &mut Budget,
         buf: &mut [u8],
     ) -> Option<Next> {
-        let (era, store) = (self.watch.era, keys.store);
+        let (keys, store, limits) = (logs.keys, logs.keys.store, &logs.cx.params.limits);
         loop {
             match &mut self.stage {
-                Stage::Kept(kept) => {
-                    kept.step(keys, marks, budget)?;
+                Stage::Select(selection) => {
+                    selection.step(logs, marks, budget)?;
+                    if !selection.refine(marks) {
+                        self.stage = Stage::Lineage(Inheritance::new(ranks));
+                    }
+                }
+                Stage::Lineage(inheritance) => {
+                    let lineage = match keys.installed.get() {
+                        Some(parent) => inheritance.step(&parent, store, limits, ranks, budget)?,
+                        None => Lineage::default(),
+                    };
+                    self.stage = Stage::Manifest(Manifest::new(keys, limits, lineage, self.id.era(), self.horizon));
+                }
+                Stage::Manifest(manifest) => {
+                    if let lines @ Some(_) = manifest.next_entry(logs, marks, budget, buf)? {
+                        return lines;
+                    }
                     marks.handled.clear();
-                    self.stage = Stage::Totals(EntrySlot::FIRST);
+                    (self.seal, self.stage) = (Some(manifest.seal), Stage::Totals(EntrySlot::FIRST));
                 }
                 Stage::Totals(from) => {
                     budget.take(1).then_some(())?;
                     let Some(slot) = store.first_held_from(*from) else {
-                        self.stage = Stage::Lineage(Selection::new(eras));
+                        self.stage = Stage::Done;
                         continue;
                     };
                     *from = slot.next();
-                    let held = keys.held_at(slot).filter(|held| is_folded(store, held, era, &marks.kept));
+                    let held = keys.held_at(slot).filter(|held| FoldMarks::has_total(&marks.folded, store, held));
                     if let Some(walk) = held.and_then(|held| marks.begin_key(&held)) {
                         self.stage = Stage::Total(walk, Total::default(), slot.next());
                     }
                 }
                 Stage::Total(walk, total, from) => {
-                    marks.walk_key(keys, walk, budget, |held, kept| {
-                        if is_folded(store, &held, era, kept) {
+                    marks.walk_key(keys, walk, budget, |held, folded| {
+                        if FoldMarks::has_total(folded, store, &held) {
                             total.add(keys, &held);
                         }
                     })?;
@@ -110,29 +140,14 @@ impl Maker {
                         return entry;
                     }
                 }
-                Stage::Lineage(selection) => {
-                    let lineage = match keys.installed.get() {
-                        Some(parent) => selection.step(&parent, store, limits, eras, budget)?,
-                        None => Lineage::default(),
-                    };
-                    self.stage = Stage::Manifest(Manifest::new(keys, limits, lineage));
-                }
-                Stage::Manifest(manifest) => {
-                    if let lines @ Some(_) = manifest.next_entry(keys, (era, &marks.kept), budget, buf)? {
-                        return lines;
-                    }
-                    buf[..Seal::LEN].copy_from_slice(&manifest.seal.to_bytes());
-                    self.stage = Stage::Done;
+                Stage::Done => {
+                    let Some(seal) = self.seal.take() else { return Some(Next::Done) };
+                    buf[..Seal::LEN].copy_from_slice(&seal.to_bytes());
                     return Some(Next::entry(SEAL_KEY, Seal::LEN, Nature { class: Class::Urgent, ..PLAIN }));
                 }
-                Stage::Done => return Some(Next::Done),
             }
         }
     }
-}
-
-fn is_folded(store: &Store, held: &Held<'_>, era: u32, kept: &Marks<LogSlot>) -> bool {
-    is_total(held) && is_covered(&held.stamp, era) && !kept.contains(store.get(held.slot).log())
 }
 
 /// Merges the replaced writes to a key.
@@ -140,6 +155,7 @@ fn is_folded(store: &Store, held: &Held<'_>, era: u32, kept: &Marks<LogSlot>) ->
 struct Total {
     rule: Option<MergeRule>,
     sum: i128,
+    checksum: u64,
     /// The write with the maximum or minimum so far.
     best: Option<(EntrySlot, Stamp)>,
 }
@@ -147,6 +163,7 @@ struct Total {
 impl Total {
     fn add(&mut self, keys: Reader<'_>, held: &Held<'_>) {
         let rule = *self.rule.get_or_insert(held.head.rule);
+        self.checksum = self.checksum.wrapping_add(checksum_of(held));
         if rule == MergeRule::Counter {
             self.sum += keys.counted_amount(held);
         } else if self.best.is_none() || self.best(keys).is_some_and(|best| extreme(rule, best, held.content) != best) {
@@ -166,7 +183,7 @@ impl Total {
         let content = if head.rule == MergeRule::Counter { Some(&sum[..]) } else { self.best(keys) };
         let Some(content) = content else { return Some(Next::GiveUp) };
         let (writer, nature) = (ContributionWriter::with(&head, buf, content), Nature { shared: true, ..PLAIN });
-        Some(writer.map_or(Next::GiveUp, |writer| Next::Entry { key, len: writer.len(), nature }))
+        Some(writer.map_or(Next::GiveUp, |writer| Next::Entry { key, len: writer.finish_total(self.checksum), nature }))
     }
 }
 
@@ -174,6 +191,8 @@ impl Total {
 #[derive(Debug)]
 struct Manifest {
     seal: Seal,
+    era: u32,
+    horizon: Instant,
     lineage: Lineage,
     /// The id of the last log in the store that was looked at, and the result.
     last_log: LogId,
@@ -196,10 +215,12 @@ enum OwnLine {
 }
 
 impl Manifest {
-    fn new(keys: Reader<'_>, limits: &Limits, lineage: Lineage) -> Self {
+    fn new(keys: Reader<'_>, limits: &Limits, lineage: Lineage, era: u32, horizon: Instant) -> Self {
         let lines_in_entry = ((Store::entry_len_max(limits) - KEY_MAX) / Line::LEN).clamp(1, LINES_IN_ENTRY_MAX) as u32;
         Self {
             seal: Seal { parent: keys.installed.id(), lines: 0, named_lines: 0, lines_in_entry },
+            era,
+            horizon,
             lineage,
             last_log: LogId { owner: NodeId::from_u64(0), generation: 0 },
             own: OwnLine::Passed,
@@ -211,19 +232,21 @@ impl Manifest {
     /// Writes the next lines into `buf`. Returns `None` if the budget is spent, and `Some(None)` after the last line.
     fn next_entry(
         &mut self,
-        keys: Reader<'_>,
-        (era, kept): (u32, &Marks<LogSlot>),
+        logs: Logs<'_>,
+        marks: &FoldMarks,
         budget: &mut Budget,
         buf: &mut [u8],
     ) -> Option<Option<Next>> {
+        let keys = logs.keys;
         while self.lines.len() < self.seal.lines_in_entry as usize * Line::LEN {
-            let own = self.next_own(keys, era, kept, budget)?;
+            let own = self.next_own(logs, marks, budget)?;
             budget.take(Budget::SEARCH).then_some(())?;
             let inherited = keys.installed.get().and_then(|parent| parent.line(keys.store, self.next_inherited));
             if inherited.is_some_and(|line| !self.lineage.inherits(&line)) {
                 self.next_inherited += 1;
                 continue;
             }
+            let inherited = inherited.map(Line::repeated);
             // Of two lines about one log, the later version wins.
             let lowest =
                 [own, inherited].into_iter().flatten().min_by_key(|line| (line.upto.log(), !line.upto.version));
@@ -244,53 +267,56 @@ impl Manifest {
     }
 
     /// Returns the next line about a log in the store, if there is one. Returns `None` if the budget is spent.
-    fn next_own(
-        &mut self,
-        keys: Reader<'_>,
-        era: u32,
-        kept: &Marks<LogSlot>,
-        budget: &mut Budget,
-    ) -> Option<Option<Line>> {
+    fn next_own(&mut self, logs: Logs<'_>, marks: &FoldMarks, budget: &mut Budget) -> Option<Option<Line>> {
+        let keys = logs.keys;
         loop {
             self.own = match self.own {
                 OwnLine::Ready(line) => return Some(Some(line)),
                 OwnLine::End => return Some(None),
                 _ if !budget.take(1) => return None,
                 OwnLine::Passed => keys.store.logs_after(self.last_log).next().map_or(OwnLine::End, |log| {
-                    budget.spend(Budget::SEARCH);
+                    budget.spend(2 * Budget::CHANGE);
                     self.last_log = keys.store.log(log).id();
-                    line_about(keys, log, era, kept.contains(log))
+                    self.line_about(keys, log, marks.folded.contains(log))
                 }),
-                OwnLine::Open(mut cursor, line) => match (cursor.next(keys.store).map(|slot| keys.held_at(slot)), line)
-                {
-                    (None, line) => line.map_or(OwnLine::Passed, OwnLine::Ready),
-                    // A log of values stays if it has any.
-                    (Some(Some(_)), Some(line)) if line.upto.log().kind() == LogKind::Values => {
-                        OwnLine::Ready(Line { fate: Fate::Kept, ..line })
-                    }
+                OwnLine::Open(mut cursor, line) => match cursor.next(keys.store).map(|slot| keys.held_at(slot)) {
+                    None => line.map_or(OwnLine::Passed, OwnLine::Ready),
                     // Of a log under a member's name, all up to the last total is folded.
-                    (Some(Some(held)), _) if is_total(&held) => {
-                        OwnLine::Open(cursor, Some(Line { upto: held.stamp, fate: Fate::Folded }))
+                    Some(Some(held)) if held.stamp.log().kind() == LogKind::Named && is_total(&held) => {
+                        OwnLine::Open(cursor, Some(Line::new(held.stamp, Fate::Folded)))
                     }
-                    (Some(_), line) => OwnLine::Open(cursor, line),
+                    // A later unset stays unapplied, and so is not forgotten: an absent member's rival may lack it. But
+                    // beside a total, it would seem to have come too late.
+                    Some(Some(held))
+                        if is_unset_of_totals(&held)
+                            && marks.has_target_of(keys, &held, budget)
+                            && (logs.written_at(held.slot) <= self.horizon
+                                || marks.has_total_of(keys, held.key, budget)) =>
+                    {
+                        let upto = line.map_or(held.stamp, |line| line.upto.max(held.stamp));
+                        OwnLine::Open(cursor, Some(Line::new(upto, Fate::Kept)))
+                    }
+                    Some(_) => OwnLine::Open(cursor, line),
                 },
             };
         }
     }
-}
 
-/// Begins the line about a log in the store.
-fn line_about(keys: Reader<'_>, log: LogSlot, era: u32, is_kept: bool) -> OwnLine {
-    let (id, complete) = (keys.store.log(log).id(), keys.store.log(log).complete);
-    let line = |version, is_kept| Line { upto: id.at(version), fate: if is_kept { Fate::Kept } else { Fate::Folded } };
-    match id.kind() {
-        LogKind::Named if !is_kept => OwnLine::Open(LogCursor::new(keys.store, log, 0), None),
-        LogKind::Values if id.era() <= era => {
-            OwnLine::Open(LogCursor::new(keys.store, log, 0), Some(line(complete, false)))
+    /// Begins the line about a log in the store.
+    fn line_about(&self, keys: Reader<'_>, log: LogSlot, is_folded: bool) -> OwnLine {
+        let (id, complete) = (keys.store.log(log).id(), keys.store.log(log).complete);
+        let (line, entries) = (|version, fate| Line::new(id.at(version), fate), LogCursor::new(keys.store, log, 0));
+        match (id.kind(), is_folded) {
+            (LogKind::Named, true) => OwnLine::Open(entries, None),
+            (LogKind::Checkpoint, true) => OwnLine::Ready(line(0, Fate::Folded)),
+            (LogKind::Values | LogKind::Totals, true) => OwnLine::Ready(line(complete, Fate::Folded)),
+            (LogKind::Values, false) if id.era() <= self.era => OwnLine::Ready(line(complete, Fate::Kept)),
+            (LogKind::Totals, false) => {
+                let applied = keys.installed.get().map_or(0, |parent| parent.version_of(keys.store, id)).min(complete);
+                OwnLine::Open(entries, (id.era() <= self.era || applied > 0).then(|| line(applied, Fate::Kept)))
+            }
+            (LogKind::Named | LogKind::Values | LogKind::Checkpoint, false) => OwnLine::Passed,
         }
-        LogKind::Totals => OwnLine::Ready(line(complete, id.era() > era || is_kept)),
-        LogKind::Checkpoint if keys.installed.is(id) => OwnLine::Ready(line(0, false)),
-        LogKind::Named | LogKind::Values | LogKind::Checkpoint => OwnLine::Passed,
     }
 }
 
@@ -305,7 +331,7 @@ mod tests {
         let logs = [(1, 1), (2, 20), (3, 300)].map(|(era, amount)| keys.write_log(era, [(7, amount)]));
         let new = keys.make(2);
         let fates = logs.map(|log| new.line_of(&keys.store, keys.store.log(log).id()).map(|line| line.fate));
-        assert_eq!(fates, [Fate::Folded, Fate::Folded, Fate::Kept].map(Some));
+        assert_eq!(fates, [Some(Fate::Folded), Some(Fate::Folded), None]);
         assert_eq!(keys.held_in(new.log).count(), 0, "it counts only once it is installed");
         keys.installed.set(new);
         assert!(keys.held_in(new.log).map(|held| keys.reader().counted_amount(&held)).eq([21]));
@@ -317,15 +343,14 @@ mod tests {
         use crate::state::checkpoints::fixture::{checkpoint_of, finish};
         let mut keys = Keys::new(2_048);
         (1..=2_000).for_each(|amount| _ = keys.write_log(1, [(0, amount)]));
-        let (marks, eras) = (&mut FoldMarks::new(&keys.limits), &mut Eras::new(&keys.limits));
-        let (mut maker, mut buf) = (Maker::new(checkpoint_of(1), marks), [0; 64]);
-        let first = finish(|budget| {
+        let (marks, ranks) = (&mut FoldMarks::new(&keys.limits), &mut Ranks::new(&keys.limits));
+        let (mut maker, mut buf) = (Maker::new(checkpoint_of(1), Instant::ZERO, marks), [0; 1_024]);
+        let len = finish(|budget| {
             let before = keys.store.touched();
-            let next = maker.next(keys.reader(), &keys.limits, (marks, eras), budget, &mut buf);
+            let next = maker.next(keys.logs(), (marks, ranks), budget, &mut buf);
             assert!(keys.store.touched() - before < 10);
-            next
+            if let Next::Entry { len, nature, .. } = next? { nature.shared.then_some(len) } else { None }
         });
-        let Next::Entry { len, .. } = first else { panic!("no total") };
         assert_eq!(
             crate::state::encoding::Contribution::read(&buf[..len]).map(|total| total.total()),
             Some(2_000 * 2_001 / 2)

@@ -1,63 +1,64 @@
 //! Compacts the logs of former writers of shared keys when the store runs short of room.
 //!
-//! A sum cannot be taken apart again, so [totals](crate::state::shared) are added up only after all members have
-//! agreed. If both sides of a partition fold nevertheless, one checkpoint wins whole, and they are never added. Values
-//! and sets are not copied: their logs stay while they have content, which the number of keys bounds. So a fold is
-//! cheap, and these writes keep their writers. `models/` checks the rules, and `docs/protocol.md` specifies them.
+//! A sum cannot be taken apart again, so only those [totals](crate::state::shared) are added up that nobody can change any
+//! more. If both sides of a partition fold nevertheless, one checkpoint wins whole, and they are never added. Values and sets
+//! are not copied: their logs stay while they have content. `models/` checks the rules, and `docs/protocol.md` specifies them.
 //!
 //! # Terms
-//! - *Fold*: the compaction of all writer logs up to an [era](LogId::era). One member, the *leader*, proposes it and
-//!   collects votes.
-//! - *Checkpoint*: the result. It is a log with one merged total for each key, and a manifest of its source logs.
-//! - *Pledge*: a member's promise to list a proposed checkpoint as a target in its unsets (see `votes`).
-//! - *Closed* log: the installed checkpoint covers its era. *Void* log: that checkpoint has also replaced it.
+//! - *Fold*: the compaction of the logs whose writers have ended. One member, the *leader*, makes it.
+//! - *Checkpoint*: the result. It is a log with one merged total for each key, and a manifest of the logs up to its
+//!   [era](LogId::era).
+//! - *Void* log: the installed checkpoint covers its era, and does not list it as kept.
 //! - *Absent* member: not up, but perhaps still running with writes that no other member has.
 //!
 //! # Where to look
 //! | step | rules |
 //! |---|---|
-//! | Is a fold needed, and up to which era? | `need` |
-//! | Who leads it, and when do all agree? | `votes`, with the `digests` that members compare |
-//! | What does the checkpoint contain? | `make`, with `kept` and `lineage` |
+//! | Is a fold needed? | `need` |
+//! | Which logs does it take? | `horizon` and `selection` |
+//! | Who leads it, and do all have these logs? | `question`, with the `digest` that members compare |
+//! | What does the checkpoint contain? | `make`, with `lineage` |
+//! | What becomes of an unset that the leader lacked? | `checksums` |
 //! | Which writes are lost by it? | `dropped` |
-//! | Which entries of sets can go afterwards? | `spent_sets` |
 //!
-//! These read the store and return a decision. `voting`, `connect` and `install` carry it out. All that passes over the
-//! store is a [job](super::jobs), and one of these runs at a time.
+//! `connect` and `install` carry out the decisions. All that passes over the store is a [job](super::jobs), and one of
+//! these runs at a time.
 
+mod checksums;
 mod connect;
-mod digests;
+mod digest;
 mod dropped;
 #[cfg(test)]
 mod fixture;
+mod horizon;
 mod install;
-mod kept;
 mod lineage;
 mod make;
 mod need;
+mod question;
 mod removed;
-#[cfg(test)]
-mod tests;
-mod votes;
-mod voting;
+mod selection;
 
+pub(super) use checksums::checksum_of;
 pub(crate) use removed::EVERY_MISSING_MEMBER;
 pub(super) use removed::REMOVED_PREFIX;
 
-use super::disk::Ticket;
+use super::States;
 use super::installed::Installed;
 use super::messages::fold_request::RawFoldRequest;
+use super::reader::Reader;
 use super::store::{LogId, Store};
-use crate::bounded::{LogSlot, boxed_slice};
+use crate::bounded::{EntrySlot, LogSlot, SlotSet};
 use crate::config::Limits;
-use crate::context::{Context, Sender};
+use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::types::{Instant, NodeId};
-use digests::{Digests, Watch};
+use digest::Digest;
 pub(crate) use dropped::Dropped;
-use kept::FoldMarks;
-use lineage::Eras;
-use votes::Votes;
+use horizon::{Changes, Logs};
+use lineage::Ranks;
+use question::Asked;
+use selection::FoldMarks;
 
 /// The progress of folding, which compacts the logs of shared keys: see [`Node::folding`](crate::Node::folding).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -66,8 +67,8 @@ use votes::Votes;
 pub struct Folding {
     /// The number of checkpoints that this process has installed.
     pub checkpoints: u64,
-    /// The member for which a fold waits. It is unreachable, or has not confirmed
-    /// the fold for a long time.
+    /// The member that holds up a fold which the store needs. Too little is older than its absence, or it is up and has not
+    /// confirmed the fold for a long time.
     pub waits_for: Option<NodeId>,
 }
 
@@ -77,12 +78,12 @@ pub struct Folding {
 enum Job {
     #[default]
     None,
-    /// Finds out whether this node should propose a fold.
+    /// Finds out whether a fold is worth it.
     Check(need::Check),
-    /// Computes the digests for this node's next round as the leader.
-    Lead(Digests),
-    /// Computes the digests for the answer to a leader's request.
-    Vote(Digests, Sender, RawFoldRequest),
+    /// Computes the digest for this node's next round as the leader.
+    Ask(Digest),
+    /// Computes the digest for the answer to a leader's request.
+    Answer(Digest, Sender, RawFoldRequest),
     /// Writes the checkpoint into a log.
     Make(make::Maker, LogSlot),
 }
@@ -92,24 +93,26 @@ enum Job {
 pub(crate) struct Folds {
     status: Folding,
     need: need::Need,
-    votes: Votes,
-    /// The snapshot that will store this node's latest pledge on disk.
-    pledge_ticket: Option<Ticket>,
+    asked: Asked,
+    changes: Changes,
     pub dropped: Dropped,
-    /// Whether the timer has fired, and its step waits for the budget or for the present job.
-    is_due: bool,
+    /// The time of the next check or round. It stays set while that waits for the budget or for the present job.
+    leads_at: Option<Instant>,
+    /// The unsets that have come too late for the checkpoint, and the time of their report.
+    late_unsets: SlotSet<EntrySlot>,
+    reports_at: Option<Instant>,
     job: Job,
-    /// The number of passes for the digests of a leader.
-    passes: u64,
     install: Option<install::Install>,
     /// A checkpoint that has become complete during the installation of a lower one.
     next_install: Option<LogId>,
-    /// The slot at which the search for a log to evict continues.
+    /// The checkpoint of the member through which this node has joined.
+    pub(super) checkpoint_of_seed: Option<LogId>,
+    /// The slot at which the search for a log to evict continues, and whether one was evicted since the last checkpoint.
     next_evicted: LogSlot,
+    has_evicted: bool,
     /// The scratch space of the jobs.
     marks: FoldMarks,
-    gains: Box<[u32]>,
-    eras: Eras,
+    ranks: Ranks,
 }
 
 impl Folds {
@@ -117,26 +120,29 @@ impl Folds {
         Self {
             status: Folding::default(),
             need: need::Need::default(),
-            votes: Votes::new(limits.members as usize, now),
-            pledge_ticket: None,
+            asked: Asked::new(limits.members as usize, now),
+            changes: Changes::new(limits),
             dropped: Dropped::new(limits),
-            is_due: false,
+            leads_at: None,
+            late_unsets: SlotSet::new(Store::entry_slots(limits)),
+            reports_at: None,
             job: Job::None,
-            passes: 0,
             install: None,
             next_install: None,
+            checkpoint_of_seed: None,
             next_evicted: LogSlot::FIRST,
+            has_evicted: false,
             marks: FoldMarks::new(limits),
-            gains: boxed_slice(Store::log_slots(limits), 0),
-            eras: Eras::new(limits),
+            ranks: Ranks::new(limits),
         }
     }
 
     pub(super) const fn memory_bytes(limits: &Limits) -> usize {
-        Votes::memory_bytes(limits.members as usize)
-            + Store::log_slots(limits) * size_of::<u32>()
+        Asked::memory_bytes(limits.members as usize)
+            + Changes::memory_bytes(limits)
+            + SlotSet::memory_bytes(Store::entry_slots(limits))
             + FoldMarks::memory_bytes(limits)
-            + Eras::memory_bytes(limits)
+            + Ranks::memory_bytes(limits)
             + Dropped::memory_bytes(limits)
     }
 
@@ -152,24 +158,8 @@ impl Folds {
             _ if self.is_installing() => Some("installing"),
             Job::None => None,
             Job::Check(_) => Some("checking"),
-            Job::Lead(_) | Job::Vote(..) => Some("comparing"),
+            Job::Ask(_) | Job::Answer(..) => Some("comparing"),
             Job::Make(..) => Some("making"),
-        }
-    }
-
-    /// Returns the watch of the job that reads the input of a fold, if one runs.
-    const fn watch(&mut self) -> Option<&mut Watch> {
-        match &mut self.job {
-            Job::None | Job::Check(_) => None,
-            Job::Lead(digests) | Job::Vote(digests, ..) => Some(&mut digests.watch),
-            Job::Make(maker, _) => Some(&mut maker.watch),
-        }
-    }
-
-    /// Notes that a log has got an entry, has a higher watermark, or has gone.
-    pub(super) const fn note_log(&mut self, log: LogId) {
-        if let Some(watch) = self.watch() {
-            watch.note_log(log);
         }
     }
 
@@ -177,34 +167,58 @@ impl Folds {
         self.status
     }
 
-    /// Returns this node's pledges, the oldest first.
-    pub(super) fn pledges(&self) -> &[votes::Pledge] {
-        self.votes.pledges()
-    }
-
-    /// Returns the proposed checkpoints that this node has agreed to, but not installed. When this node unsets a
-    /// counter, maximum or minimum, it lists them as overwritten.
-    pub(super) fn open_proposals<'a>(&'a self, installed: &'a Installed) -> impl Iterator<Item = LogId> + Clone + 'a {
-        self.pledges().iter().map(|pledge| pledge.proposal).filter(|proposal| installed.is_pending(*proposal))
-    }
-
-    /// Whether this node has joined during or after a compaction, and may still lack the checkpoint or some of its
-    /// input. It must not unset a counter, set, maximum or minimum then: the unset could miss the checkpoint, or remove
-    /// additions that this node never saw.
-    ///
-    /// Being ready does not prove that it has the input, since its seed may have lacked it. So it also waits for as long
-    /// as a leader asks for a vote that it cannot give.
-    pub(super) fn is_behind(&self, cx: &Context, members: &Members, installed: &Installed, ended_era: u32) -> bool {
-        let has_pledged = self.open_proposals(installed).next().is_some();
-        if !cx.life.has_caught_up() {
-            return has_pledged || ended_era > installed.id().map_or(0, LogId::era);
+    /// Sets the timer for the next step, which the jobs then take.
+    fn arm(&self, cx: &mut Context) {
+        if let Some(at) = self.leads_at.into_iter().chain(self.reports_at).min() {
+            cx.arm(Timer::Fold, at.max(cx.now()));
         }
-        has_pledged && self.votes.lacks_input(cx.now(), members.settle_time())
+    }
+
+    /// Notes that a writer log has got an entry, or has a higher watermark.
+    pub(super) fn note_log(&mut self, cx: &Context, log: LogSlot, id: LogId) {
+        self.note_change(log, id, if cx.life.has_caught_up() { cx.now() } else { self.changes.last(log) });
+    }
+
+    /// Notes that a log is released.
+    pub(super) fn forget_log(&mut self, log: LogSlot, id: LogId) {
+        self.note_change(log, id, Instant::EARLIEST);
+        self.marks.folded.remove(log);
+    }
+
+    fn note_change(&mut self, log: LogSlot, id: LogId, at: Instant) {
+        self.changes.set(log, at);
+        if let Job::Make(maker, _) = &mut self.job {
+            maker.note_log(id, self.marks.folded.contains(log), false);
+        }
+    }
+
+    /// Whether this node had the same logs as the leader of a checkpoint.
+    fn has_confirmed(&self, checkpoint: LogId) -> bool {
+        self.asked.confirmed == Some(checkpoint.nonce())
+    }
+
+    /// Whether this node has only just joined, and lacks the checkpoint of its seed. It must not unset a counter, set, maximum
+    /// or minimum then: the unset would name a part of a total, and be dropped.
+    pub(super) fn is_behind(&self, cx: &Context, installed: &Installed) -> bool {
+        !cx.life.has_caught_up() && self.checkpoint_of_seed.is_some_and(|checkpoint| installed.awaits(checkpoint))
     }
 
     /// Ends the present fold, because a checkpoint has been installed.
-    fn on_installed(&mut self, checkpoint: LogId) {
+    fn on_installed(&mut self) {
         self.status = Folding { checkpoints: self.status.checkpoints + 1, waits_for: None };
-        self.votes.on_installed(checkpoint);
+        (self.asked.question, self.leads_at, self.has_evicted) = (None, None, false);
+        self.need.forget_refusal();
+    }
+}
+
+impl States {
+    /// Returns all that the jobs of a fold read, and their scratch space.
+    const fn logs_and_marks<'a>(
+        &'a mut self,
+        cx: &'a Context,
+        members: &'a Members,
+    ) -> (Logs<'a>, (&'a mut FoldMarks, &'a mut Ranks)) {
+        let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
+        (Logs { keys, cx, members, changes: &self.folds.changes }, (&mut self.folds.marks, &mut self.folds.ranks))
     }
 }

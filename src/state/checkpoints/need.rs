@@ -1,16 +1,18 @@
-//! Decides whether a fold is needed, and up to which era.
+//! Decides whether a fold is needed.
 //!
 //! A [fold](super) drops the writes of members that have been away for too long, so it comes as late as possible: when
-//! the store is filled to [`FOLD_AT_PERCENT`], has `limits.state_owners` logs, or has refused an entry. It covers the
-//! oldest eras, enough of them to free half of the reclaimable entries. The [votes](super::votes) decide who leads it.
+//! the store is filled to [`FOLD_AT_PERCENT`], has `limits.state_owners` logs, or has refused an entry.
 
-use super::kept::{FoldMarks, KeptLogs};
-use crate::bounded::LogSlot;
+use super::checksums::is_unset_of_totals;
+use super::horizon::{Changes, Horizon, Logs};
+use super::selection::{FoldMarks, Selection, is_replaceable};
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::config::Limits;
 use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
-use crate::state::shared::values::Held;
+use crate::state::shared::writer_logs::ERA_MAX;
 use crate::state::store::{Budget, LogId, LogKind, Stop, Store, Tour, sample_logs};
+use crate::types::BootId;
 
 /// A fold begins when this much of a limit is used. `docs/keys.md`, `docs/monitoring.md` and `docs/protocol.md` say so.
 const FOLD_AT_PERCENT: u64 = 75;
@@ -28,7 +30,7 @@ pub(super) struct Need {
     stored: u32,
     /// Whether a member has come or gone, or a checkpoint was installed.
     has_changed: bool,
-    /// Whether there was no room for an entry.
+    /// Whether there was no room for an entry. This stays until a fold, or until a check finds none worthwhile.
     has_refused: bool,
 }
 
@@ -56,184 +58,175 @@ impl Need {
         is_due && (is_waiting || store.has_shared_keys() && (self.has_refused || may_need_fold(store, limits)))
     }
 
-    /// Begins a check, unless the store clearly needs no fold.
-    pub fn begin_check(&mut self, store: &Store, limits: &Limits, marks: &mut FoldMarks) -> Option<Check> {
-        let has_refused = core::mem::take(self).has_refused;
-        (has_refused || may_need_fold(store, limits)).then(|| {
-            marks.kept.clear();
-            let (tour, sum, all) = Default::default();
-            Check { has_refused, stage: Stage::Gains { is_finished: false, may_be_empty: false }, tour, sum, all }
-        })
+    /// Returns whether an entry was refused, or `None` if the store clearly needs no fold.
+    pub fn begin_check(&mut self, store: &Store, limits: &Limits) -> Option<bool> {
+        (self.stored, self.has_changed) = (0, false);
+        (self.has_refused || may_need_fold(store, limits)).then_some(self.has_refused)
+    }
+
+    pub const fn has_refused(&self) -> bool {
+        self.has_refused
+    }
+
+    pub const fn forget_refusal(&mut self) {
+        self.has_refused = false;
     }
 }
 
-/// A [job](crate::state::jobs) that finds the era up to which a fold should cover logs, if one is worth it. The store may
-/// change meanwhile, since a fold of any era is correct.
+/// The result of a [`Check`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Needless,
+    /// A fold is worth it once the horizon has moved on.
+    Later,
+    Fold(Reach),
+}
+
+/// The least rank that the next checkpoint must have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Reach {
+    /// The highest era of a log to fold.
+    logs: u32,
+    /// The highest checkpoint in the store, which may be incomplete.
+    checkpoint: Option<LogId>,
+}
+
+impl Reach {
+    /// Returns the id of the next checkpoint. Its era is as low as possible, since an absent member may open logs in any
+    /// era that it has not seen.
+    pub fn id(self, members: u32, random: u32) -> LogId {
+        let id = LogId::of_checkpoint(self.logs, members, random);
+        self.checkpoint.map_or(id, |other| id.raised_above(other))
+    }
+
+    pub fn era(self) -> u32 {
+        self.id(0, 0).era()
+    }
+}
+
+/// A [job](crate::state::jobs) that counts the entries which a fold would free. The store may change meanwhile, since any
+/// fold is correct.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Check {
+    horizon: Horizon,
+    /// The era of the question, if the members have answered one.
+    asked_era: Option<u32>,
     has_refused: bool,
-    stage: Stage,
+    selection: Selection,
     tour: Tour,
-    /// The sums of the present tour, and those over all logs.
-    sum: Sum,
-    all: Sum,
+    /// Whether the log of the tour is too young for this fold, but not for a later one.
+    is_young: bool,
+    count: Count,
 }
 
-/// The stages of a check, in their order.
-#[derive(Clone, Copy, Debug)]
-enum Stage {
-    /// Counts the *gain* of each log: the entries that it would free by itself.
-    Gains {
-        is_finished: bool,
-        may_be_empty: bool,
-    },
-    /// Adds up all gains. Most checks end here.
-    Bound,
-    /// Finds the logs that even a fold of all eras would keep, and adds up the other gains.
-    KeptOfAll(KeptLogs),
-    Total,
-    /// Searches for the lowest era that frees half of them.
-    Half {
-        low: u32,
-        high: u32,
-    },
-    /// Finds out how much a fold of that era really frees.
-    KeptOfEra(KeptLogs, u32),
-    Result(u32),
-}
-
-/// Sums over logs.
 #[derive(Clone, Copy, Debug, Default)]
-struct Sum {
-    gain: u32,
-    logs_with_gain: u32,
-    last_era: u32,
-    last_checkpoint_era: u32,
+struct Count {
+    /// The gain with this horizon, and with one that has passed all present logs.
+    now: Gain,
+    later: Gain,
+    reach: Reach,
+}
+
+/// The entries and logs that a fold frees.
+#[derive(Clone, Copy, Debug, Default)]
+struct Gain {
+    entries: u32,
+    logs: u32,
+}
+
+impl Count {
+    const fn add(&mut self, is_young: bool, entries: u32, logs: u32) {
+        (self.later.entries, self.later.logs) = (self.later.entries + entries, self.later.logs + logs);
+        if !is_young {
+            (self.now.entries, self.now.logs) = (self.now.entries + entries, self.now.logs + logs);
+        }
+    }
 }
 
 impl Check {
-    /// Takes a step. Returns the result after the last one. `is_finished` says whether a log gets no more writes.
-    pub fn step(
-        &mut self,
-        keys: Reader<'_>,
-        limits: &Limits,
-        is_finished: impl Fn(LogSlot) -> bool,
-        (gains, marks): (&mut [u32], &mut FoldMarks),
-        budget: &mut Budget,
-    ) -> Option<Option<u32>> {
-        let store = keys.store;
+    pub fn new(horizon: Horizon, asked_era: Option<u32>, has_refused: bool, marks: &mut FoldMarks) -> Self {
+        let selection = Selection::new(horizon.at, asked_era.unwrap_or(ERA_MAX), marks);
+        let (tour, count) = Default::default();
+        Self { horizon, asked_era, has_refused, selection, tour, is_young: false, count }
+    }
+
+    pub const fn horizon(&self) -> Horizon {
+        self.horizon
+    }
+
+    /// Takes a step. Returns the result after the last one.
+    pub fn step(&mut self, logs: Logs<'_>, marks: &mut FoldMarks, budget: &mut Budget) -> Option<Outcome> {
         loop {
-            self.stage = match self.stage {
-                Stage::Gains { .. } => self.count_gains(keys, &is_finished, gains, budget).map(|()| Stage::Bound)?,
-                stage @ (Stage::Bound | Stage::Total) => {
-                    self.all = self.add_up(store, u32::MAX, (gains, marks), budget)?;
-                    if !self.is_worth_it(store, limits) {
-                        return Some(None);
-                    }
-                    match stage {
-                        Stage::Bound => Stage::KeptOfAll(KeptLogs::new(u32::MAX, marks)),
-                        _ => Stage::Half {
-                            low: if self.has_refused { self.all.last_era } else { 0 },
-                            high: self.all.last_era,
-                        },
-                    }
-                }
-                Stage::KeptOfAll(ref mut kept) => kept.step(keys, marks, budget).map(|()| Stage::Total)?,
-                Stage::Half { low, high } if low < high => {
-                    let middle = low + (high - low) / 2;
-                    let is_enough =
-                        self.add_up(store, middle, (gains, marks), budget)?.gain >= self.all.gain.div_ceil(2);
-                    if is_enough { Stage::Half { low, high: middle } } else { Stage::Half { low: middle + 1, high } }
-                }
-                Stage::Half { high, .. } => {
-                    // The new checkpoint must outrank all known ones, including incomplete ones.
-                    let Some(lowest) = self.all.last_checkpoint_era.checked_add(1) else { return Some(None) };
-                    Stage::KeptOfEra(KeptLogs::new(high.max(lowest), marks), high.max(lowest))
-                }
-                Stage::KeptOfEra(ref mut kept, era) => kept.step(keys, marks, budget).map(|()| Stage::Result(era))?,
-                Stage::Result(era) => {
-                    // A log must stay if it unsets a write in a log that is too new for this compaction. If that leaves
-                    // too little to free, compact all logs.
-                    let is_enough = self.add_up(store, era, (gains, marks), budget)?.gain * 4 >= self.all.gain;
-                    return Some(Some(if is_enough { era } else { self.all.last_era.max(era) }));
-                }
-            };
+            // Most checks end before the search for the logs that must stay, which reads each entry.
+            self.selection.step(logs, marks, budget)?;
+            self.count_gain(logs, marks, budget)?;
+            let Count { now, later, reach } = core::mem::take(&mut self.count);
+            if !self.is_worth_it(now, logs) {
+                return Some(if self.is_worth_it(later, logs) { Outcome::Later } else { Outcome::Needless });
+            }
+            if !self.selection.refine(marks) {
+                // A higher checkpoint may have begun to arrive since the question.
+                let was_asked = self.asked_era.is_none_or(|era| reach.era() <= era);
+                return Some(if was_asked { Outcome::Fold(reach) } else { Outcome::Later });
+            }
         }
     }
 
-    fn is_worth_it(&self, store: &Store, limits: &Limits) -> bool {
-        let is_short = is_filling(store, limits) || self.all.logs_with_gain >= limits.state_owners;
-        self.all.gain > 0 && (self.has_refused || self.all.gain >= store.len() / GAIN_PART && is_short)
+    fn is_worth_it(&self, gain: Gain, logs: Logs<'_>) -> bool {
+        let (store, limits) = (logs.keys.store, &logs.cx.params.limits);
+        let is_short = is_filling(store, limits) || gain.logs >= limits.state_owners;
+        gain.entries > 0 && (self.has_refused || gain.entries >= store.len() / GAIN_PART && is_short)
     }
 
-    /// Adds up the logs up to an era. The kept ones have no gain from now on.
-    fn add_up(
-        &mut self,
-        store: &Store,
-        era: u32,
-        (gains, marks): (&mut [u32], &FoldMarks),
-        budget: &mut Budget,
-    ) -> Option<Sum> {
-        let sum = &mut self.sum;
-        let has_ended = self.tour.for_each_log(store, budget, |log| {
-            let (id, gain) = (store.log(log).id(), &mut gains[log.index()]);
-            if marks.kept.contains(log) {
-                *gain = 0;
-            }
-            if id.era() <= era && !id.is_converted() {
-                sum.gain = sum.gain.saturating_add(*gain).min(u32::MAX / 4);
-                sum.logs_with_gain += u32::from(*gain > 0);
-                sum.last_era = sum.last_era.max(id.era());
-            }
-            if id.kind() == LogKind::Checkpoint {
-                sum.last_checkpoint_era = sum.last_checkpoint_era.max(id.era());
-            }
-        });
-        has_ended.then(|| core::mem::take(sum))
-    }
-
-    /// Counts for each log the entries that a compaction would free. Leaves out what a running writer has added to a
-    /// counter, maximum or minimum, since the writer would write that again. Returns `Some` after the last log.
-    fn count_gains(
-        &mut self,
-        keys: Reader<'_>,
-        is_finished: impl Fn(LogSlot) -> bool,
-        gains: &mut [u32],
-        budget: &mut Budget,
-    ) -> Option<()> {
-        let store = keys.store;
+    /// Passes over all logs. Returns `Some` after the last one.
+    fn count_gain(&mut self, logs: Logs<'_>, marks: &FoldMarks, budget: &mut Budget) -> Option<()> {
         loop {
-            match (self.tour.next(store, budget)?, self.stage) {
-                (Stop::Log(log), _) => {
-                    budget.spend(Budget::SEARCH);
-                    let (kind, is_finished) = (store.log(log).id().kind(), is_finished(log));
-                    // The header of a finished log goes too, unless the log turns out to have values.
-                    gains[log.index()] = u32::from(is_finished && kind.is_of_writer());
-                    self.stage = Stage::Gains { is_finished, may_be_empty: is_finished && kind == LogKind::Values };
-                    if kind != LogKind::Checkpoint {
-                        self.tour.enter(store, log, 0);
-                    }
-                }
-                (Stop::Entry(slot), Stage::Gains { is_finished, may_be_empty }) => {
-                    let Some(held) = keys.held_at(slot) else { continue };
-                    let gain = &mut gains[store.get(slot).log().index()];
-                    *gain = *gain + u32::from(is_freed(held, is_finished)) - u32::from(may_be_empty);
-                    self.stage = Stage::Gains { is_finished, may_be_empty: false };
-                }
-                (Stop::Entry(_) | Stop::EndOfLog(_), _) => {}
-                (Stop::End, _) => return Some(()),
+            match self.tour.next(logs.keys.store, budget)? {
+                Stop::Log(log) => self.count_log(logs, log, marks, budget),
+                Stop::Entry(slot) => self.count_entry(logs, slot, marks, budget),
+                Stop::EndOfLog(_) => {}
+                Stop::End => return Some(()),
             }
         }
     }
-}
 
-/// Whether a fold that covers the log of an entry would free it.
-fn is_freed(held: Held<'_>, is_finished: bool) -> bool {
-    let log = held.stamp.log();
-    match log.kind() {
-        LogKind::Totals => is_finished || held.head.absent,
-        LogKind::Named if is_total(&held) => true,
-        LogKind::Named | LogKind::Values | LogKind::Checkpoint => false,
+    fn count_log(&mut self, logs: Logs<'_>, log: LogSlot, marks: &FoldMarks, budget: &mut Budget) {
+        let (store, is_folded) = (logs.keys.store, marks.folded.contains(log));
+        let (id, reach) = (store.log(log).id(), &mut self.count.reach);
+        if id.kind() == LogKind::Checkpoint && reach.checkpoint.is_none_or(|highest| id.outranks(highest)) {
+            reach.checkpoint = Some(id);
+        } else if is_folded {
+            reach.logs = reach.logs.max(id.era());
+        }
+        self.is_young = !is_folded
+            && id.era() <= ERA_MAX
+            && is_replaceable(logs.keys, log, budget)
+            && logs.quiet_since(log, budget).is_some_and(|since| since > self.horizon.at);
+        if is_folded || self.is_young {
+            self.count.add(self.is_young, 0, id.kind().is_of_writer().into());
+        }
+        if is_folded || self.is_young || id.kind() == LogKind::Totals {
+            self.tour.enter(store, log, 0);
+        }
+    }
+
+    fn count_entry(&mut self, logs: Logs<'_>, slot: EntrySlot, marks: &FoldMarks, budget: &mut Budget) {
+        let (keys, log) = (logs.keys, logs.keys.store.get(slot).log());
+        let (is_freed, is_young) = match keys.store.log(log).id().kind() {
+            LogKind::Checkpoint => {
+                budget.spend(Budget::SEARCH);
+                let counts = || keys.held_at(slot).and_then(|held| keys.counted(held)).is_some();
+                (keys.store.get(slot).is_shared() && !counts(), false)
+            }
+            LogKind::Named => (keys.held_at(slot).is_some_and(|held| is_total(&held)), self.is_young),
+            LogKind::Values | LogKind::Totals if self.is_young || marks.folded.contains(log) => (true, self.is_young),
+            LogKind::Values | LogKind::Totals => {
+                let Some(unset) = keys.held_at(slot).filter(is_unset_of_totals) else { return };
+                let awaits_fold = marks.has_target_of(keys, &unset, budget) && !keys.is_applied(unset.stamp);
+                (awaits_fold, logs.written_at(slot) > self.horizon.at)
+            }
+        };
+        self.count.add(is_young, is_freed.into(), 0);
     }
 }
 
@@ -241,7 +234,14 @@ fn is_freed(held: Held<'_>, is_finished: bool) -> bool {
 ///
 /// After several partitions, a store can be full of logs that a checkpoint replaces. It must accept the checkpoint
 /// nevertheless, because nothing else would free these logs. The choice is among a sample of logs from `cursor` on.
-pub(super) fn log_to_evict(keys: Reader<'_>, id: LogId, cursor: &mut LogSlot) -> Option<LogSlot> {
+/// The logs of this process, whose boot id is `me`, go last.
+pub(super) fn log_to_evict(
+    keys: Reader<'_>,
+    changes: &Changes,
+    me: BootId,
+    id: LogId,
+    cursor: &mut LogSlot,
+) -> Option<LogSlot> {
     if !keys.installed.awaits(id) {
         return None;
     }
@@ -249,7 +249,8 @@ pub(super) fn log_to_evict(keys: Reader<'_>, id: LogId, cursor: &mut LogSlot) ->
     sample_logs(keys.store, cursor, EVICTION_SAMPLE, |log| {
         let covered =
             Some(keys.store.log(log).id()).filter(|other| other.kind().is_of_writer() && other.era() <= id.era());
-        let rank = covered.map(|covered| (has_content(keys, log), covered.era(), log));
+        let is_own = |id| keys.store.writer_of(id).is_some_and(|writer| writer.boot == me);
+        let rank = covered.map(|id| (is_own(id), has_content(keys, log), changes.last(log), id.era(), log));
         best = best.into_iter().chain(rank).min();
     });
     best.map(|(.., log)| log)
@@ -280,6 +281,11 @@ fn is_filling(store: &Store, limits: &Limits) -> bool {
 mod tests {
     use super::*;
     use crate::state::checkpoints::fixture::{Keys, checkpoint_of, finish};
+    use crate::types::{Instant, Span};
+
+    fn fold_of(era: u32) -> Outcome {
+        Outcome::Fold(Reach { logs: era, checkpoint: None })
+    }
 
     /// Returns a store for 64 keys in which four writers of the eras 1 to 4 have added to this many counters each.
     fn four_writers(counters: u8) -> Keys {
@@ -308,19 +314,19 @@ mod tests {
     }
 
     #[test]
-    fn a_fold_frees_half_of_what_it_could() {
-        for (counters, has_refused, is_finished, era, reason) in [
-            (11, false, true, None, "less than three quarters are used"),
-            (12, false, true, Some(2), "the older half goes"),
-            (1, true, true, Some(4), "all goes after a refusal"),
-            (12, true, false, None, "running writers would write it again"),
+    fn a_fold_takes_the_logs_before_the_horizon() {
+        for (counters, has_refused, young, outcome, reason) in [
+            (11, false, 0, Outcome::Needless, "less than three quarters are used"),
+            (12, false, 0, fold_of(4), "all are old enough"),
+            (12, false, 2, fold_of(2), "two have changed since the horizon"),
+            (12, false, 4, Outcome::Later, "all have changed"),
+            (1, true, 0, fold_of(4), "any gain counts after a refusal"),
         ] {
-            let (keys, mut need) = (four_writers(counters), Need { has_refused, ..Need::default() });
-            let (gains, marks) = (&mut [0; 4], &mut FoldMarks::new(&keys.limits));
-            let found = need.begin_check(&keys.store, &keys.limits, marks).and_then(|mut check| {
-                finish(|budget| check.step(keys.reader(), &keys.limits, |_| is_finished, (gains, marks), budget))
-            });
-            assert_eq!(found, era, "{reason}");
+            let mut keys = four_writers(counters);
+            (4 - young..4).for_each(|nth| keys.changes.set(LogSlot::new(nth), Instant::ZERO + Span::secs(1)));
+            let (horizon, marks) = (Horizon { at: Instant::ZERO, absent: None }, &mut FoldMarks::new(&keys.limits));
+            let mut check = Check::new(horizon, None, has_refused, marks);
+            assert_eq!(finish(|budget| check.step(keys.logs(), marks, budget)), outcome, "{reason}");
         }
     }
 
@@ -329,7 +335,9 @@ mod tests {
         let mut keys = Keys::new(64);
         let [old, _, empty] =
             [(2, 1), (3, 1), (4, 0)].map(|(era, len)| keys.write_log(era, (0..len).map(|key| (key, 1))));
-        let evicted = [1, 3, 4].map(|era| log_to_evict(keys.reader(), checkpoint_of(era), &mut LogSlot::default()));
+        let evicted = [1, 3, 4].map(|era| {
+            log_to_evict(keys.reader(), &keys.changes, BootId::from_u64(1), checkpoint_of(era), &mut LogSlot::default())
+        });
         assert_eq!(evicted, [None, Some(old), Some(empty)]);
     }
 }

@@ -96,9 +96,7 @@ impl States {
 
     /// Releases a log that has no entries.
     pub(in crate::state) fn release_log(&mut self, log: LogSlot) {
-        if !self.store.is_hidden(log) {
-            self.folds.note_log(self.store.log(log).id());
-        }
+        self.folds.forget_log(log, self.store.log(log).id());
         self.chores.forget_log(&self.store, log);
         self.gossip.remove(log);
         self.gaps.forget_log(self.store.log(log).id());

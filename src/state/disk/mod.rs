@@ -21,11 +21,6 @@ use snapshot_pages::Copier;
 pub(crate) struct Ticket(u64);
 
 impl States {
-    /// Whether the snapshot with this ticket is on disk.
-    pub(in crate::state) fn is_stored(&self, ticket: Ticket) -> bool {
-        self.kept.as_ref().is_some_and(|kept| kept.is_stored(ticket))
-    }
-
     /// Whether a member or a vote waits for the next snapshot.
     pub(crate) fn is_snapshot_awaited(&self) -> bool {
         self.kept.as_ref().is_some_and(|kept| kept.is_awaited())

@@ -6,7 +6,7 @@
 //! its continuation. Floors and flags have separate records, because a floor that rose between two pages would make the
 //! receiver fetch the log again.
 
-use zerocopy::{FromBytes, IntoBytes};
+use zerocopy::IntoBytes;
 
 use super::estimates::Estimates;
 use crate::bounded::{EntrySlot, LogSlot};
@@ -14,7 +14,6 @@ use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::snapshot::{Kind, RECORD_HEAD, RawLog, RawRemoval, close, put};
 use crate::state::join::bootstrap::FirstCopy;
-use crate::state::messages::fold_notes::RawFoldNotes;
 use crate::state::spread::receive_pages::{PageResult, is_expired};
 use crate::state::store::{Born, Budget, CopiedLog, Log, LogCursor, Stamp, Store};
 use crate::state::{MemberRequests, States};
@@ -195,15 +194,12 @@ impl Copier<'_> {
 
 impl States {
     /// Prepares for the pages of a snapshot.
-    pub(crate) fn begin_restore(&mut self, cx: &mut Context, pledges: &[u8]) {
+    pub(crate) fn begin_restore(&mut self, cx: &mut Context) {
         self.first_copy = FirstCopy::Restoring;
         self.estimates.note_source();
         // No member can be asked for the versions in a gap.
         self.gaps.pause_until(cx.now() + Span::nanos(1));
         self.folds.dropped.has_past = true;
-        if let Ok((notes, _)) = RawFoldNotes::ref_from_prefix(pledges) {
-            self.on_fold_notes(cx, notes);
-        }
     }
 
     /// Applies a page of a snapshot like one that a member has sent.

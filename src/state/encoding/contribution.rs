@@ -32,6 +32,9 @@
 //! Flag 4 means that the entry is only its writer's [cleaned](crate::state::shared::cleaning) copy of an account. The
 //! content is then followed by the version of the program's last write, in 8 bytes.
 //!
+//! Flag 8 means that the entry is a checkpoint's total, and has its checksum in place of the clock. An unset of it has that
+//! checksum in the mark before its stamp.
+//!
 //! If another member took over the copies while the writer was paused, the ages show that the writer's copies are out
 //! of date.
 
@@ -50,6 +53,7 @@ const STEPS_LEN_AT: usize = 3;
 const ABSENT: u8 = 1;
 const RETRACTS: u8 = 2;
 const CLEANED: u8 = 4;
+const CHECKSUM: u8 = 8;
 const LEAVES_RULE_OPEN: u8 = 16;
 /// The first byte of a pseudo-stamp that carries the counter's sum at the write listed after it. The value is even,
 /// because the lowest bit means [`Contribution::has_only_copies`].
@@ -99,7 +103,7 @@ pub struct AccountCopy {
 pub struct Target {
     pub stamp: Stamp,
     /// For a counter: the running total of the overwritten write's log at that write. If its writer has added more
-    /// concurrently, only this amount is subtracted.
+    /// concurrently, only this amount is subtracted. For a checkpoint's total: its checksum.
     pub total: Option<i64>,
 }
 
@@ -145,14 +149,20 @@ impl<'a> Contribution<'a> {
             absent: flags & ABSENT != 0,
             retracts: flags & RETRACTS != 0,
             leaves_rule_open: flags & LEAVES_RULE_OPEN != 0,
-            clock: u64::from_le_bytes(*clock),
+            clock: if flags & CHECKSUM == 0 { u64::from_le_bytes(*clock) } else { 0 },
         };
-        let is_valid = flags & !(ABSENT | RETRACTS | CLEANED | LEAVES_RULE_OPEN) == 0
+        let is_valid = flags & !(ABSENT | RETRACTS | CLEANED | CHECKSUM | LEAVES_RULE_OPEN) == 0
             && (*steps == 0 || matches!(head.rule, MergeRule::Max | MergeRule::Min) && !head.absent)
             && (!head.leaves_rule_open || head.rule == MergeRule::Conflict && !head.absent)
             && (head.absent || !head.retracts)
             && (content.is_empty() || !head.absent);
         is_valid.then_some(Self { head, raw, content, cleaned_from })
+    }
+
+    /// Returns the checksum of a checkpoint's total. Those of old data folders have none.
+    pub fn checksum(&self) -> Option<u64> {
+        let [_, flags, _, _, checksum @ ..] = *self.raw.first_chunk::<HEAD>()?;
+        (flags & CHECKSUM != 0).then_some(u64::from_le_bytes(checksum))
     }
 
     fn stamps(&self) -> &'a [u8] {
@@ -399,6 +409,13 @@ impl<'b> ContributionWriter<'b> {
         *self.buf[len..].first_chunk_mut()? = version;
         self.buf[1] |= CLEANED;
         Some(len + version.len())
+    }
+
+    /// Marks the contribution as a checkpoint's total with this checksum. Returns its length.
+    pub fn finish_total(self, checksum: u64) -> usize {
+        self.buf[1] |= CHECKSUM;
+        self.buf[4..HEAD].copy_from_slice(&checksum.to_le_bytes());
+        self.len()
     }
 
     /// Returns the number of bytes written.

@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | values | a hash of the process | `0xf8000`, plus 13 more bits of the hash |
 //! | totals | a hash of the process | `0xfa000`, plus 13 more bits of the hash |
-//! | checkpoint | random | `0xfc000`, plus the number of members that were asked |
+//! | checkpoint | the nonce of the leader's question | `0xfc000`, plus the number of members; or higher, to outrank its parent |
 
 use super::stamp::Stamp;
 use crate::types::{MergeRule, NodeId, RESERVED_GENERATIONS};
@@ -83,11 +83,30 @@ impl LogId {
         matches!(self.kind(), LogKind::Values) && self.era() == u32::MAX
     }
 
-    /// Returns the id of a proposed checkpoint. `members` is the number of members that are asked to confirm it.
+    /// Returns the id of a checkpoint. `members` is the number of members that are asked to confirm it.
     #[must_use]
     pub fn of_checkpoint(era: u32, members: u32, random: u32) -> Self {
         let generation = CHECKPOINTS.saturating_add(members).min(RESERVED_GENERATIONS.end - 1);
         Self { owner: NodeId::from_u64(u64::from(random) << 32 | u64::from(era)), generation }
+    }
+
+    /// Returns the id of this checkpoint with the lowest era and generation at which it [outranks](Self::outranks) `other`,
+    /// whatever their nonces.
+    #[must_use]
+    pub fn raised_above(self, other: Self) -> Self {
+        if self.era() > other.era() {
+            self
+        } else if other.generation + 1 < RESERVED_GENERATIONS.end {
+            Self::of_checkpoint(other.era(), self.generation.max(other.generation + 1) - CHECKPOINTS, self.nonce())
+        } else {
+            Self::of_checkpoint(other.era().saturating_add(1), self.generation - CHECKPOINTS, self.nonce())
+        }
+    }
+
+    /// Returns the random part of a checkpoint's id.
+    #[must_use]
+    pub const fn nonce(self) -> u32 {
+        (self.owner.as_u64() >> 32) as u32
     }
 
     #[must_use]
@@ -174,6 +193,20 @@ mod tests {
         assert!(next.plausible_after(last));
         for generation in [last.generation(), next.generation()] {
             assert_eq!(LogId { owner: NodeId::from_u64(7), generation }.kind(), LogKind::Named);
+        }
+    }
+
+    #[test]
+    fn a_child_outranks_its_parent_in_the_lowest_era() {
+        for (era, parent_members, raised, reason) in [
+            (6, 9, 6, "it folds a later log"),
+            (5, 9, 5, "the generation decides"),
+            (2, 9, 5, "the parent's logs stay void"),
+            (5, u32::MAX, 6, "there is no higher generation"),
+        ] {
+            let parent = LogId::of_checkpoint(5, parent_members, u32::MAX);
+            let child = LogId::of_checkpoint(era, 3, 7).raised_above(parent);
+            assert_eq!((child.outranks(parent), child.era(), child.nonce()), (true, raised, 7), "{reason}");
         }
     }
 

@@ -44,7 +44,7 @@ impl<'a> Reader<'a> {
     /// [held back](crate::state::store::Store::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
     fn is_shown(self, slot: EntrySlot) -> bool {
         (!self.store.key(slot).starts_with(&[0]) || self.store.durable_key(slot).is_some())
-            && !self.installed.is_pending(self.store.stamp_of(slot).log())
+            && !self.installed.hides(self.store.stamp_of(slot).log(), slot)
             && !self.store.is_entry_hidden(slot)
             && !self.store.is_held_back(slot)
             && !self.estimates.has_lapsed(slot)

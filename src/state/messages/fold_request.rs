@@ -1,83 +1,50 @@
-//! Section kind 74, fold-request: asks a member to confirm a proposed checkpoint.
+//! Section kind 74, fold-request: asks a member whether it has the same logs as the leader of a fold.
 //!
 //! ```text
-//!  0  id of the proposed checkpoint, 12 bytes
-//! 12  id of its parent, or zeros, 12 bytes
-//! 24  digest of the logs u64
-//! 32  digest of the totals u64
-//! 40  digest of the members that are up u64
-//! 48  node id of the member for which the fold waits, or 0, u64
-//! 56  number of the proposal among those of the leader u32
+//!  0  nonce u32
+//!  4  highest era that the fold may cover u32
+//!  8  digest of the leader's checkpoint and of its logs up to that era u64
+//! 16  uptime of the leader in milliseconds u64
+//! 24  node id of the member that holds up the fold, or 0, u64
 //! ```
 
 use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, TryFromBytes, Unaligned};
 
 use crate::context::{QueuedExtension, SendMode};
-use crate::state::store::{LogId, LogKind};
-use crate::types::NodeId;
+use crate::types::{NodeId, Span};
 use crate::wire::Record;
 
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 74;
 
-/// A leader's request to agree to a compaction of shared keys.
+/// The question that a leader asks all members before it folds.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawFoldRequest {
-    proposal: [u8; LogId::LEN],
-    parent: [u8; LogId::LEN],
-    logs: U64,
-    totals: U64,
-    members: U64,
+    pub(in crate::state) nonce: U32,
+    pub(in crate::state) era: U32,
+    pub(in crate::state) digest: U64,
+    uptime_ms: U64,
     waits_for: U64,
-    number: U32,
 }
 
-const _: () = assert!(size_of::<RawFoldRequest>() == 60);
+const _: () = assert!(size_of::<RawFoldRequest>() == 32);
 
 impl RawFoldRequest {
-    pub(crate) fn new(
-        (proposal, parent): (LogId, Option<LogId>),
-        number: u32,
-        digests: [u64; 3],
-        waits_for: Option<NodeId>,
-    ) -> Self {
-        let [logs, totals, members] = digests.map(U64::new);
-        let (proposal, parent) = (LogId::encode(Some(proposal)), LogId::encode(parent));
+    pub(crate) fn new(nonce: u32, era: u32, digest: u64, uptime: Span, waits_for: Option<NodeId>) -> Self {
         Self {
-            proposal,
-            parent,
-            logs,
-            totals,
-            members,
+            nonce: nonce.into(),
+            era: era.into(),
+            digest: digest.into(),
+            uptime_ms: uptime.as_millis().into(),
             waits_for: waits_for.map_or(0, NodeId::as_u64).into(),
-            number: number.into(),
         }
     }
 
-    pub(in crate::state) fn proposal(&self) -> Option<LogId> {
-        LogId::decode(&self.proposal).filter(|id| id.kind() == LogKind::Checkpoint)
-    }
-
-    pub(in crate::state) fn parent(&self) -> Option<LogId> {
-        LogId::decode(&self.parent)
-    }
-
-    pub(crate) const fn logs(&self) -> u64 {
-        self.logs.get()
-    }
-
-    pub(in crate::state) const fn totals(&self) -> u64 {
-        self.totals.get()
-    }
-
-    pub(crate) const fn members(&self) -> u64 {
-        self.members.get()
-    }
-
-    pub(crate) const fn number(&self) -> u32 {
-        self.number.get()
+    pub(crate) fn uptime(&self) -> Span {
+        // A century is enough, and cannot overflow.
+        Span::millis(self.uptime_ms.get().min(1 << 42))
     }
 
     pub(crate) fn waits_for(&self) -> Option<NodeId> {
@@ -85,11 +52,7 @@ impl RawFoldRequest {
     }
 }
 
-impl Record for RawFoldRequest {
-    fn check(&self) -> bool {
-        self.proposal().is_some()
-    }
-}
+impl Record for RawFoldRequest {}
 
 /// A placeholder in the outbox for a fold-request, whose content is read when the datagram is written.
 #[derive(IntoBytes, TryFromBytes, Immutable, Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,11 +70,8 @@ mod tests {
 
     #[test]
     fn fold_requests_have_the_specified_bytes() {
-        let request =
-            RawFoldRequest::new((LogId::of_checkpoint(7, 3, 9), None), 2, [4, 5, 6], Some(NodeId::from_u64(8)));
-        let numbers = [4, 5, 6, 8].map(u64::to_le_bytes);
-        let parts = [&b"\x07\0\0\0\x09\0\0\0\x03\xc0\x0f\0"[..], &[0; 12], numbers.as_flattened(), &[2, 0, 0, 0]];
-        assert_eq!(request.as_bytes(), parts.concat());
-        assert!(request.check() && !RawFoldRequest { proposal: [0; 12], ..request }.check());
+        let request = RawFoldRequest::new(9, 7, 4, Span::millis(5), Some(NodeId::from_u64(8)));
+        let numbers = [4, 5, 8].map(u64::to_le_bytes);
+        assert_eq!(request.as_bytes(), [b"\x09\0\0\0\x07\0\0\0", numbers.as_flattened()].concat());
     }
 }

@@ -1,46 +1,66 @@
-//! Section kind 75, fold-vote: says that the sender has pledged a proposed checkpoint.
+//! Section kind 75, fold-vote: answers a fold-request.
 //!
 //! ```text
-//!  0  id of the proposed checkpoint, 12 bytes
-//! 12  node id of an absent member for which the sender waits, or 0 if it confirms, u64
+//!  0  nonce of the request u32
+//!  4  milliseconds since the sender's horizon u32
+//!  8  node id of the member that is absent for longest, or 0, u64
+//! 16  0 if the sender has the leader's digest, 1 if it takes the lead u8
 //! ```
 
-use zerocopy::little_endian::U64;
+use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
 use crate::context::{QueuedExtension, SendMode};
-use crate::state::store::LogId;
-use crate::types::NodeId;
+use crate::types::{NodeId, Span};
 use crate::wire::Record;
 
 /// The code of the section on the wire.
 pub(crate) const CODE: u8 = 75;
 
-/// A member's answer to a proposed compaction of shared keys.
+/// A member's answer to the leader of a fold.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawFoldVote {
-    proposal: [u8; LogId::LEN],
-    waits_for: U64,
+    pub(in crate::state) nonce: U32,
+    horizon_age_ms: U32,
+    absent: U64,
+    takes_lead: u8,
 }
 
-const _: () = assert!(size_of::<RawFoldVote>() == 20);
+const _: () = assert!(size_of::<RawFoldVote>() == 17);
 
 impl RawFoldVote {
-    pub(crate) fn new(proposal: LogId, waits_for: Option<NodeId>) -> Self {
-        Self { proposal: LogId::encode(Some(proposal)), waits_for: waits_for.map_or(0, NodeId::as_u64).into() }
+    pub(crate) fn confirming(nonce: u32, horizon_age: Span, absent: Option<NodeId>) -> Self {
+        Self {
+            nonce: nonce.into(),
+            horizon_age_ms: u32::try_from(horizon_age.as_millis()).unwrap_or(u32::MAX).into(),
+            absent: absent.map_or(0, NodeId::as_u64).into(),
+            takes_lead: 0,
+        }
     }
 
-    pub(in crate::state) fn proposal(&self) -> Option<LogId> {
-        LogId::decode(&self.proposal)
+    pub(crate) fn taking_lead(nonce: u32, absent: Option<NodeId>) -> Self {
+        Self { takes_lead: 1, ..Self::confirming(nonce, Span::ZERO, absent) }
     }
 
-    pub(crate) fn waits_for(&self) -> Option<NodeId> {
-        (self.waits_for.get() != 0).then(|| NodeId::from_u64(self.waits_for.get()))
+    pub(crate) const fn takes_lead(&self) -> bool {
+        self.takes_lead == 1
+    }
+
+    pub(crate) fn horizon_age(&self) -> Span {
+        Span::millis(self.horizon_age_ms.get().into())
+    }
+
+    pub(crate) fn absent(&self) -> Option<NodeId> {
+        (self.absent.get() != 0).then(|| NodeId::from_u64(self.absent.get()))
     }
 }
 
-impl Record for RawFoldVote {}
+impl Record for RawFoldVote {
+    fn check(&self) -> bool {
+        self.takes_lead <= 1
+    }
+}
 
 impl QueuedExtension for RawFoldVote {
     const CODE: u8 = CODE;
@@ -53,7 +73,8 @@ mod tests {
 
     #[test]
     fn fold_votes_have_the_specified_bytes() {
-        let vote = RawFoldVote::new(LogId::of_checkpoint(7, 3, 9), Some(NodeId::from_u64(8)));
-        assert_eq!(vote.as_bytes(), b"\x07\0\0\0\x09\0\0\0\x03\xc0\x0f\0\x08\0\0\0\0\0\0\0");
+        let vote = RawFoldVote::confirming(9, Span::millis(7), Some(NodeId::from_u64(8)));
+        assert_eq!(vote.as_bytes(), b"\x09\0\0\0\x07\0\0\0\x08\0\0\0\0\0\0\0\0");
+        assert!(RawFoldVote::taking_lead(9, None).check() && !RawFoldVote { takes_lead: 2, ..vote }.check());
     }
 }

@@ -147,7 +147,7 @@ impl States {
                 Content::Unset => SharedOp::Unset,
             };
             let write = SharedWrite { op, ..write };
-            states.reader().encode_write(cx, members, log, (&write, head, &[]), core::iter::empty(), buf)
+            states.reader().encode_write(cx, members, log, (&write, head, &[]), buf)
         })?;
         if is_whole { Ok(()) } else { self.retract_the_rest(cx, members, &write) }
     }

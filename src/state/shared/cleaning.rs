@@ -69,13 +69,18 @@ impl<'a> Reader<'a> {
     /// Whether an entry of a log is a [needed](Self::is_needed_unset) unset of accounts. No floor ends such an entry.
     pub(in crate::state) fn is_needed_unset_in(self, log: LogId, draft: &Draft<'_>) -> bool {
         let unset = (log.kind() == LogKind::Totals && draft.nature.shared).then(|| Contribution::read(draft.value));
-        unset.flatten().is_some_and(|unset| self.is_needed_unset(draft.key, &unset))
+        unset.flatten().is_some_and(|unset| self.is_needed_unset(draft.key, log.at(draft.version), &unset))
     }
 
     /// Whether a contribution is an unset without which something would count here, now or on arrival.
-    fn is_needed_unset(self, key: &'a [u8], unset: &Contribution<'_>) -> bool {
-        let concerns_checkpoint =
-            |named: &Stamp| named.log().kind() == LogKind::Checkpoint || self.installed.has_folded(self.store, named);
+    fn is_needed_unset(self, key: &'a [u8], stamp: Stamp, unset: &Contribution<'_>) -> bool {
+        let concerns_checkpoint = |named: &Stamp| {
+            if self.installed.has_folded(self.store, named) {
+                !self.is_applied(stamp)
+            } else {
+                named.log().kind() == LogKind::Checkpoint
+            }
+        };
         unset.head.absent
             && unset.named_stamps().any(|named| concerns_checkpoint(&named) || self.may_count(key, &named))
     }
@@ -273,7 +278,7 @@ impl States {
         let Some(unset) = keys.held_at(slot) else { return Outcome::Stays };
         let is_gone = |named| keys.is_gone_for_good(cx, members, (unset.key, named), born.age(cx.now()));
         let has_shown = self.store.removals.contains(slot);
-        if keys.is_needed_unset(unset.key, &unset) || !(has_shown || unset.named_stamps().all(is_gone)) {
+        if keys.is_needed_unset(unset.key, unset.stamp, &unset) || !(has_shown || unset.named_stamps().all(is_gone)) {
             self.store.removals.remove(slot);
             return Outcome::Waits;
         }

@@ -134,7 +134,7 @@ mod tests {
         fn new() -> Self {
             let limits = limits();
             let estimates = Estimates::new(Store::entry_slots(&limits), Instant::ZERO);
-            Self { store: Store::new(&limits), estimates, installed: Installed::default() }
+            Self { store: Store::new(&limits), estimates, installed: Installed::new(&limits) }
         }
 
         fn reader(&self) -> Reader<'_> {

@@ -47,7 +47,7 @@ impl<'a> Reader<'a> {
         going: &[EntrySlot],
     ) -> Option<EntrySlot> {
         let all = || namers.iter().filter_map(|slot| self.held_at(*slot));
-        all().find(|held| held.has_stamps() && !self.awaits_fold(held))?;
+        all().find(|held| held.has_stamps())?;
         let stays = |by: &Held<'_>| !namers.contains(&by.slot) && !self.store.is_doomed(by.slot);
         let loses_last_mention = |held: &Held<'_>| {
             !successor.is_some_and(|new| new.supersedes(&held.stamp)) && !self.superseders_of(held).any(|by| stays(&by))
@@ -97,7 +97,7 @@ impl<'a> Reader<'a> {
         // Otherwise they would be valid when they arrive.
         let replaces = |by: Held<'_>| {
             let lists = |target: Stamp| !self.is_unseen(&target) || by.supersedes(&target) || by.stamp.covers(&target);
-            !self.awaits_fold(&by) && held.named_stamps().all(lists)
+            held.named_stamps().all(lists)
         };
         settled.into_iter().filter_map(|(_, slot)| self.held_at(slot)).find(|by| replaces(*by))
     }
@@ -307,8 +307,7 @@ impl States {
             return;
         }
         let key = Key::of_entry(held.key);
-        let proposals = self.folds.open_proposals(&self.installed).collect();
-        let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), &proposals, |states, writer| {
+        let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), |states, writer| {
             let mut targets = states
                 .reader()
                 .held_at(expired)

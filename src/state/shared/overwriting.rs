@@ -12,13 +12,13 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter, Target};
+use crate::state::checkpoints::checksum_of;
+use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::{Room, value_len_max};
-use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
 use crate::state::store::{Aside, LogId, LogKind, Shape, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
-use crate::wire::{Nature, RawSequence};
+use crate::wire::Nature;
 
 /// Besides the writes that it overwrites, a write lists up to this many that those had overwritten, if there is room. A
 /// member that has missed a few writes of a key then still sees that they were not concurrent.
@@ -29,9 +29,6 @@ const EARLIER_TRIED: usize = 64;
 /// An entry in the log of a member's name lists chains first only if it has room for this many stamps. Otherwise they could
 /// displace a write of a member that is up, which no other member may drop.
 const ROOM_FOR_CHAINS: usize = 8;
-
-/// The proposed checkpoints that a retraction lists.
-pub(super) type Proposals = ArrayVec<LogId, PLEDGES_MAX>;
 
 /// Says whether a write to a shared key could list all the writes that it overwrites.
 pub(in crate::state) struct Overwritten {
@@ -62,14 +59,12 @@ fn relies_on_time(head: &ContributionHead) -> bool {
 /// Lists the entry `held` as overwritten in `writer`, along with the writes that `held` has copied from departed
 /// members. Returns whether there was room.
 pub(super) fn name(held: &Held<'_>, writer: &mut ContributionWriter<'_>) -> bool {
-    writer.add_target(Target { stamp: held.stamp, total: held.since().map(|_| held.total()) }).is_some()
+    // With the checksum, the name also fits a later checkpoint. The shortest entries have no room for it.
+    let has_checksum =
+        held.stamp.log().kind() == LogKind::Checkpoint && writer.stamp_count() + writer.stamps_left() > 1;
+    let total = if has_checksum { Some(checksum_of(held).cast_signed()) } else { held.since().map(|_| held.total()) };
+    writer.add_target(Target { stamp: held.stamp, total }).is_some()
         && held.copied_stamps().all(|stamp| writer.add_stamp(stamp).is_some())
-}
-
-/// Lists as overwritten the proposed checkpoints to which this node has agreed. The write then also replaces the merged
-/// value that such a checkpoint will have for the key. Returns whether there was room.
-fn name_proposals(mut proposals: impl Iterator<Item = LogId>, writer: &mut ContributionWriter<'_>) -> bool {
-    proposals.all(|proposal| writer.add_stamp(proposal.at(RawSequence::MAX)).is_some())
 }
 
 impl<'a> Reader<'a> {
@@ -97,13 +92,12 @@ impl<'a> Reader<'a> {
 
 impl Reader<'_> {
     /// Lists the writes that the next entry of `log` overwrites. That entry unsets a shared key or replaces its whole
-    /// value. It also replaces the totals in `proposals`, the checkpoints that this node has pledged.
+    /// value.
     pub(super) fn name_overwritten(
         self,
         members: &Members,
         log: LogId,
         (key, head): (&[u8], &ContributionHead),
-        proposals: impl Iterator<Item = LogId>,
         writer: &mut ContributionWriter<'_>,
     ) -> Overwritten {
         // The same log's previous entry for the key is replaced implicitly, and need not be listed.
@@ -111,10 +105,6 @@ impl Reader<'_> {
         let may_name = move |shape: Shape| log.kind() != LogKind::Values || !shape.is_part();
         let is_whole = self.each_counting(key, move |shape| !may_name(shape)).all(|held| !is_other(&held.stamp));
         let mut result = Overwritten { has_all: true, is_whole, has_chains: false };
-        // If this node has no value, a proposed checkpoint may hold additions that it never received. They must stay.
-        if log.kind() == LogKind::Totals && self.each_counting(key, Shape::has_value).next().is_some() {
-            name_proposals(proposals, writer);
-        }
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
             return result;
         }
@@ -185,10 +175,7 @@ impl Reader<'_> {
     /// Returns whether there was room.
     pub(super) fn name_former_targets(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) -> bool {
         let Some(former) = self.contribution_in(log, key).filter(|former| former.has_stamps()) else { return true };
-        let is_needed = |Target { stamp, .. }: &Target| {
-            log.kind() == LogKind::Totals && stamp.log().kind() != LogKind::Named && !self.installed.closes(stamp.log())
-                || self.may_count(key, stamp)
-        };
+        let is_needed = |target: &Target| self.may_count(key, &target.stamp);
         former.targets().filter(is_needed).all(|target| writer.add_target(target).is_some())
     }
 
@@ -198,13 +185,6 @@ impl Reader<'_> {
         self.is_unseen(write)
             || self.holds_write(key, write)
             || self.contribution_in(write.log(), key).is_some_and(|held| has_part_upto(&held, write))
-    }
-
-    /// Whether an unset lists a proposed checkpoint as overwritten. The other writes that it lists must then stay until
-    /// the compaction: a member that saw them vanish, but lacked the unset, would still use their sum in the
-    /// checkpoint.
-    pub(super) fn awaits_fold(self, unset: &Held<'_>) -> bool {
-        unset.named_stamps().any(|named| self.installed.awaits(named.log()))
     }
 
     /// Whether a write has not arrived here yet, and would be accepted if it did.
@@ -252,20 +232,18 @@ impl States {
         cx: &mut Context,
         members: &Members,
         (key, class): (&[u8], Class),
-        proposals: &Proposals,
         name: impl FnOnce(&Self, &mut ContributionWriter<'_>) -> bool,
     ) -> Result<(), Refusal> {
         let head = ContributionHead { absent: true, retracts: true, ..ContributionHead::of_value(MergeRule::Counter) };
         let mut scratch = self.take_scratch();
         let max = value_len_max(cx, key);
-        let len = ContributionWriter::with(&head, &mut scratch[..max], &[]).and_then(|mut writer| {
-            (name_proposals(proposals.iter().copied(), &mut writer) && name(self, &mut writer)).then(|| writer.len())
-        });
+        let len = ContributionWriter::with(&head, &mut scratch[..max], &[])
+            .and_then(|mut writer| name(self, &mut writer).then(|| writer.len()));
         let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
             let nature = Nature { class, durable: true, shared: true, removed: false };
             let log = self.writers.log_to_write(cx, &self.store, Role::Unsets);
             self.write_to_log(cx, members, log, (key, &scratch[..len]), (nature, None), Room::ToWrite)?;
-            self.writers.keep_log_open(&self.store, (log, key), Contribution::read(&scratch[..len]));
+            self.writers.keep_log_open(&self.store, (log, key), true);
             Ok(())
         });
         self.scratch = scratch;

@@ -8,7 +8,7 @@
 use core::iter::once;
 
 use super::SharedWrite;
-use super::overwriting::{Proposals, must_name, name};
+use super::overwriting::{must_name, name};
 use super::values::Held;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
@@ -34,17 +34,14 @@ const RETRACTION_LEN: usize = 64;
 const FREED_MAX: u32 = 64;
 
 /// The settings of the retractions that the marked entries wait for.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Unsets {
     class: Class,
-    /// The proposals that the last unset has listed, of whichever key. The node may have taken over others since, whose input
-    /// it lacks.
-    proposals: Proposals,
 }
 
 impl Default for Unsets {
     fn default() -> Self {
-        Self { class: Class::Bulk, proposals: Proposals::new() }
+        Self { class: Class::Bulk }
     }
 }
 
@@ -73,11 +70,15 @@ impl<'a> Targets<'a> {
 
     /// Returns an upper bound for the room that their retractions take. It follows from the lengths of the lists.
     fn room(&self, states: &States, cx: &Context) -> Result<LogRoom, Refusal> {
-        let (max, proposals) = (value_len_max(cx, self.key), states.folds.open_proposals(&states.installed).count());
-        let stamps_max = ContributionWriter::stamps_max(max).saturating_sub(proposals);
+        let max = value_len_max(cx, self.key);
+        let stamps_max = ContributionWriter::stamps_max(max);
         let stamps_each = |shape: Shape| match shape.rule {
             _ if shape.is_taker() => stamps_max.max(1),
             Some(MergeRule::Counter) if shape.is_in_totals() => 2,
+            // It may be a checkpoint's total, which is named with its checksum.
+            Some(MergeRule::Counter | MergeRule::Max | MergeRule::Min) if !shape.is_in_totals() => {
+                stamps_max.clamp(1, 2)
+            }
             Some(_) | None => 1,
         };
         let lists = states.store.lists_left(self.key).filter(|(shape, _)| self.has_all(*shape));
@@ -90,7 +91,7 @@ impl<'a> Targets<'a> {
             entries += len.div_ceil(stamps_max / each);
             stamps += len * each;
         }
-        let bytes = entries * (RETRACTION_LEN + self.key.len()) + (entries * proposals + stamps) * Stamp::LEN;
+        let bytes = entries * (RETRACTION_LEN + self.key.len()) + stamps * Stamp::LEN;
         // The log of unsets may be new, and then needs a header.
         let logs = entries.min(1);
         Ok(LogRoom { logs, entries: entries + logs, bytes })
@@ -145,9 +146,9 @@ impl Unsets {
             states.store.unmark(first);
             return Budget::CHANGE;
         };
-        let (Self { class, proposals }, mut count) = (states.unsets.clone(), 1);
+        let (class, mut count) = (states.unsets.class, 1);
         let used_max = states.store.used() + core::mem::take(&mut states.store.for_unsets);
-        let written = states.retract(cx, members, (key.as_bytes(), class), &proposals, |states, writer| {
+        let written = states.retract(cx, members, (key.as_bytes(), class), |states, writer| {
             let keys = states.reader();
             let slots = core::iter::once(first).chain(keys.store.list_from(list).filter(|slot| *slot != first));
             count = name_some(slots.take(LOOKS_MAX).filter_map(|slot| needs_name(keys, slot)), writer);
@@ -188,10 +189,8 @@ impl States {
         let log = self.writers.last_contribution.and_then(|log| store.find_log(log.owner, log.generation));
         let new = log.and_then(|log| keys.held_at(store.last_up_to(log, u64::MAX)?));
         let Some((own, log, head)) = new.map(|new| (new.slot, new.stamp.log(), new.head)) else { return Ok(()) };
-        let proposals = self.folds.open_proposals(&self.installed).collect();
         let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;
         let class = if is_more_urgent { self.unsets.class } else { write.class };
-        let unsets = Unsets { class, proposals };
         let targets = Targets::of(self, key, head, Some(own));
         let is_long = store.contributions_left(key, |shape| targets.has_all(shape)).nth(names_per_step(self)).is_some();
         let used_max = store.used() + store.for_unsets + targets.room(self, cx).unwrap_or_default();
@@ -200,12 +199,12 @@ impl States {
             if self.store.is_marked(own) {
                 self.store.unmark(own);
             }
-            self.unsets = unsets.clone();
+            self.unsets.class = class;
             self.jobs.wake(cx);
         }
         // The loop ends, because each retraction overwrites something or is refused.
         while self.reader().to_name(log, key, head).next().is_some() {
-            self.retract(cx, members, (key, write.class), &unsets.proposals, |states, writer| {
+            self.retract(cx, members, (key, write.class), |states, writer| {
                 name_some(states.reader().to_name(log, key, head), writer) > 0
             })?;
         }

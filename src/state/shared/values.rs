@@ -161,11 +161,11 @@ pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -
 impl<'a> Reader<'a> {
     /// Decodes the entry in a slot as one writer's entry for a shared key. Returns `None` for other entries, for
     /// tombstones, for entries that [wait for earlier versions](crate::state::store::Store::is_held_back), and for
-    /// those that are hidden or in a checkpoint that is not installed.
+    /// those that are hidden, cancelled, or in a checkpoint that is not installed.
     #[inline(always)]
     pub(in crate::state) fn held_at(self, slot: EntrySlot) -> Option<Held<'a>> {
         self.decoded(slot)
-            .filter(|held| !self.installed.is_pending(held.stamp.log()) && !self.store.is_entry_hidden(slot))
+            .filter(|held| !self.installed.hides(held.stamp.log(), slot) && !self.store.is_entry_hidden(slot))
     }
 
     /// Like [`Self::held_at`], but also for hidden entries and all checkpoints.

@@ -10,7 +10,7 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::{
-    Contribution, ContributionHead, ContributionWriter, Dot, LOGICAL_BITS, SET_GROWTH, counter_content, element_len_max,
+    ContributionHead, ContributionWriter, Dot, LOGICAL_BITS, SET_GROWTH, counter_content, element_len_max,
 };
 use crate::state::keys::write::{Room, check_key, check_phase, value_len_max};
 use crate::state::reader::Reader;
@@ -86,7 +86,6 @@ impl<'a> Reader<'a> {
         members: &Members,
         log: LogId,
         (write, head, additions): (&SharedWrite<'_>, ContributionHead, &[Dot]),
-        proposals: impl Iterator<Item = LogId>,
         buf: &mut [u8],
     ) -> Result<Option<Encoded>, Refusal> {
         let (key, rule, max) = (write.key, head.rule, buf.len());
@@ -140,7 +139,7 @@ impl<'a> Reader<'a> {
             }
             return Ok(Some(Encoded { len: writer.len(), is_whole, has_chains: false }));
         }
-        let overwritten = self.name_overwritten(members, log, (key, &head), proposals, &mut writer);
+        let overwritten = self.name_overwritten(members, log, (key, &head), &mut writer);
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
             return Err(too_long(1));
         }
@@ -214,7 +213,7 @@ impl States {
         }
         self.writers.note_clock(write.wall_ms);
         let role = Role::of(write.op, rule);
-        if role == Role::Unsets && self.folds.is_behind(cx, members, &self.installed, self.writers.ended_era) {
+        if role == Role::Unsets && self.folds.is_behind(cx, &self.installed) {
             return Err(Refusal::BehindFold);
         }
         if let SharedOp::Insert(element) | SharedOp::Remove(element) = write.op {
@@ -309,8 +308,7 @@ impl States {
         let leaves_rule_open = is_plain && write.rule.is_none();
         let head = ContributionHead { rule, absent, retracts: false, leaves_rule_open, clock };
         self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
-            let proposals = states.folds.open_proposals(&states.installed);
-            states.reader().encode_write(cx, members, log, (write, head, additions), proposals, buf)
+            states.reader().encode_write(cx, members, log, (write, head, additions), buf)
         })
     }
 
@@ -341,8 +339,7 @@ impl States {
             let room = if frees { Room::ToHold } else { Room::ToWrite };
             self.write_to_log(cx, members, log, (write.key, &scratch[..len]), (nature, ttl), room)?;
             self.writers.last_contribution = Some(log);
-            let unset = if write.op == SharedOp::Unset { Contribution::read(&scratch[..len]) } else { None };
-            self.writers.keep_log_open(&self.store, (log, write.key), unset);
+            self.writers.keep_log_open(&self.store, (log, write.key), write.op == SharedOp::Unset);
             Ok(is_whole)
         });
         self.scratch = scratch;

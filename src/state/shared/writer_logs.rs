@@ -17,19 +17,21 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::Table;
-use crate::state::encoding::{Contribution, DurableKey};
-use crate::state::installed::Installed;
+use crate::state::encoding::DurableKey;
 use crate::state::keys::write::{Room, no_log_refusal};
-use crate::state::messages::fold_notes::PLEDGES_MAX;
 use crate::state::reader::Reader;
 use crate::state::store::{HEADER_KEY, LogId, LogKind, Stamp, Store, header_of_log};
 use crate::state::{States, named_log};
-use crate::types::{MergeRule, Refusal, Span};
+use crate::types::{Instant, MergeRule, Refusal, Span};
 use crate::wire::{Nature, shared_hash};
 
 /// The latest opening time of a log that is taken from a wall clock (the year 2097). Higher values are reserved, so
 /// that each compaction can still move the time forward.
 const CLOCK_ERA_MAX: u64 = 0xf000_0000;
+/// A fold takes no log of a later era than this, and no new log follows such an era.
+pub(in crate::state) const ERA_MAX: u32 = 0xf800_0000;
+/// A new log has a higher era than all logs that are this old. So eras rise without a clock, but never outrun one.
+pub(in crate::state) const ERA_DELAY: Span = Span::secs(1);
 /// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones. Earlier
 /// ones are [archived](Store::archive).
 pub(in crate::state) const RECENT_LOGS: usize = 14;
@@ -69,8 +71,6 @@ impl Role {
 pub(crate) struct WriterLogs {
     /// The log that takes the next writes of each [`Role`].
     open: [Option<LogId>; 4],
-    /// The proposals that all unsets in the open log of unsets list, or `None` if none of these lists anything.
-    listed_by_unsets: Option<ArrayVec<LogId, PLEDGES_MAX>>,
     /// The logs that were written last, the latest one at the end.
     pub recent: ArrayVec<LogId, RECENT_LOGS>,
     /// The number of logs that were archived.
@@ -87,8 +87,10 @@ pub(crate) struct WriterLogs {
     clock_era: u32,
     /// The same time from the event loop's own clock, in case the program passes none.
     pub host_era: u32,
-    /// The latest opening time of logs that a proposed compaction covers. This process writes only to later logs.
-    pub ended_era: u32,
+    /// The highest era that a checkpoint covers, or may be about to. New logs have later ones.
+    ended_era: u32,
+    /// The highest era of any log, and since when that log is known.
+    newest_era: (u32, Instant),
 }
 
 impl WriterLogs {
@@ -98,28 +100,22 @@ impl WriterLogs {
         self.clock_era = era_at(wall_ms).max(self.host_era);
     }
 
-    /// Stops writing the logs that were opened up to the time `era`.
+    /// Opens no more logs up to an era.
     pub(in crate::state) fn end_era(&mut self, era: u32) {
         self.ended_era = self.ended_era.max(era);
-        self.open = self.open.map(|open| open.filter(|log| log.era() > era));
     }
 
-    /// Stops writing the logs that a checkpoint covers.
-    ///
-    /// Also stops writing the log of unsets, unless the checkpoint is still pending and all of these unsets list it as
-    /// overwritten. The next unset in that log would inherit their lists, and would be reported as late.
-    pub(in crate::state) fn end_era_of(&mut self, checkpoint: LogId, installed: &Installed) {
-        self.end_era(checkpoint.era());
-        let is_covered = |listed: &[LogId]| installed.is_pending(checkpoint) && listed.contains(&checkpoint);
-        if !self.listed_by_unsets.as_deref().is_none_or(is_covered) {
-            self.open[Role::Unsets as usize] = None;
+    /// Notes a log of any writer. A fold that takes it while this node is absent must not cover this node's later logs.
+    pub(in crate::state) fn note_era(&mut self, era: u32, opened_at: Instant) {
+        let (newest, since) = self.newest_era;
+        if era <= ERA_MAX && (era > newest || era == newest && opened_at < since) {
+            self.newest_era = (era, opened_at);
         }
     }
 
     /// Whether this process may write to a log that it has opened.
     pub(in crate::state) fn is_writable(&self, store: &Store, log: LogId) -> bool {
-        log.era() > self.ended_era
-            && store.find_log(log.owner, log.generation).is_some_and(|at| store.log(at).is_writable)
+        store.find_log(log.owner, log.generation).is_some_and(|at| store.log(at).is_writable)
     }
 
     pub(in crate::state) fn is_open(&self, log: LogId) -> bool {
@@ -173,10 +169,10 @@ impl WriterLogs {
 
     /// Returns the id that the next new log of this process will have.
     pub(super) fn new_log(&self, cx: &Context, store: &Store, kind: LogKind) -> LogId {
-        let Self { opened, clock_era, ended_era, .. } = *self;
+        let Self { opened, clock_era, ended_era, newest_era: (newest, since), .. } = *self;
+        let era = clock_era.max(ended_era.saturating_add(1)).max(newest + u32::from(cx.now() >= since + ERA_DELAY));
         let with_number = |number: u64| {
             let process = [cx.me.id.as_u64(), cx.me.boot.as_u64(), number].map(u64::to_le_bytes);
-            let era = clock_era.max(ended_era.saturating_add(1));
             LogId::of_writer(kind, era, shared_hash(process.as_flattened()).as_u64())
         };
         // A former process with the same boot id may have used an id. There are more candidates than logs.
@@ -184,25 +180,15 @@ impl WriterLogs {
         ids.find(|id| store.is_unused(*id)).unwrap_or(with_number(opened))
     }
 
-    /// Makes a log that was just written the open log for its [`Role`], unless that has one. `unset` is the entry, if it is an
-    /// unset.
-    pub(super) fn keep_log_open(&mut self, store: &Store, (log, key): (LogId, &[u8]), unset: Option<Contribution<'_>>) {
+    /// Makes a log that was just written the open log for its [`Role`], unless that has one.
+    pub(super) fn keep_log_open(&mut self, store: &Store, (log, key): (LogId, &[u8]), is_unset: bool) {
         let role = match log.kind() {
             LogKind::Values if DurableKey::read(key).is_some() => Role::Attributes,
             LogKind::Values => Role::Values,
-            LogKind::Totals if unset.is_some() => Role::Unsets,
+            LogKind::Totals if is_unset => Role::Unsets,
             LogKind::Totals => Role::Totals,
             LogKind::Named | LogKind::Checkpoint => return,
         };
-        if let (Role::Unsets, Some(unset)) = (role, unset) {
-            self.listed_by_unsets.take_if(|_| self.open[role as usize] != Some(log));
-            if unset.has_stamps() {
-                let listed =
-                    || unset.named_stamps().map(|named| named.log()).filter(|log| log.kind() == LogKind::Checkpoint);
-                let common = self.listed_by_unsets.get_or_insert_with(|| listed().take(PLEDGES_MAX).collect());
-                common.retain(|proposal| listed().any(|other| other == *proposal));
-            }
-        }
         self.open[role as usize] = self.open_log(store, role).or(Some(log));
     }
 

@@ -107,13 +107,7 @@ impl States {
             return PageResult::Done;
         }
         self.retract_before_page(cx, members, page);
-        // Ignore late pages from non-members for logs that are being compacted: this node may already have confirmed to
-        // the leader what these logs contain.
         let id = LogId { owner: head.owner, generation: head.life };
-        if sender.slot.is_none() && cx.is_member() && id.kind().is_of_writer() && id.era() <= self.writers.ended_era {
-            cx.counters.state_void += 1;
-            return PageResult::Done;
-        }
         let held = self.store.find_log(head.owner, head.life).filter(|_| !self.installed.will_void(&self.store, id));
         // A snapshot needs no plausibility check, because this node has accepted its entries before.
         if !self.first_copy.is_restoring()

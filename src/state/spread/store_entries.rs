@@ -38,7 +38,7 @@ impl States {
         let settle = members.settle_time();
         let entry = *self.store.get(slot);
         let (class, id) = (entry.nature().class, self.store.log(entry.log()).id());
-        self.folds.note_log(id);
+        self.note_entry(cx, slot);
         if let Some(new) = entry.is_shared().then(|| Contribution::read(self.store.value(slot))).flatten() {
             self.generations.note(cx.me.id, (id, self.store.key(slot)), &new);
         }
@@ -85,7 +85,7 @@ impl States {
         }
         if is_received && cx.is_member() {
             let (folds, keys) = self.folds_and_keys();
-            folds.dropped.report_if_late(&mut cx.counters, keys, slot);
+            folds.dropped.report_if_back(&mut cx.counters, keys, slot);
         }
     }
 
@@ -104,7 +104,9 @@ impl States {
             return true;
         }
         let id = self.store.log(log).id();
-        self.folds.note_log(id);
+        if id.kind().is_of_writer() {
+            self.folds.note_log(cx, log, id);
+        }
         let mut budget = Descent::budget_for_page(self);
         let mut next = self.store.first_after(log, self.store.log(log).complete);
         while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= to) {

@@ -1,6 +1,6 @@
 //! Measures how much of a log fits into a [page](crate::state), and counts how often its entries were sent.
 
-use super::{EntryStage, Log, MAYBE_REMOVED, Store};
+use super::{EntryStage, Log, LogKind, MAYBE_REMOVED, Store};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::types::Instant;
 use crate::wire::{RawStatePage, SECTION_HEADER, StateEntry, Writer};
@@ -25,11 +25,14 @@ pub struct PageExtent {
 
 impl Store {
     /// Returns an entry in its wire form. The age is left out if the entry has [settled](crate::state) and never
-    /// expires.
+    /// expires, unless a [fold](crate::state::checkpoints) needs it: a leader may have joined after the write.
     pub fn wire_entry(&self, now: Instant, slot: EntrySlot) -> StateEntry<'_> {
         let entry = self.get(slot);
         let lasting = entry.stage() == EntryStage::Settled && !entry.has_ttl() && !entry.is_tombstone();
-        let age_ms = (!lasting).then(|| u32::try_from(entry.born.age(now).as_millis()).unwrap_or(u32::MAX));
+        let kind = self.log(entry.log()).id().kind();
+        let dates_log = kind == LogKind::Totals || kind == LogKind::Values && !entry.is_shared();
+        let age_ms =
+            (!lasting || dates_log).then(|| u32::try_from(entry.born.age(now).as_millis()).unwrap_or(u32::MAX));
         StateEntry { draft: self.draft(slot), age_ms }
     }
 

@@ -56,7 +56,7 @@ impl Store {
         let mut sorted = core::mem::take(&mut self.logs_by_writer);
         sorted.remove(log);
         if let order @ Some(_) = self.writer_order(log) {
-            sorted.insert(log, |other| self.writer_order(other) <= order);
+            sorted.insert(log, |other| self.writer_order(other) < order);
         }
         self.logs_by_writer = sorted;
     }
@@ -69,6 +69,11 @@ impl Store {
             self.writer_order(log).filter(|(id, _)| *id == writer).map(|(_, number)| (number, log))
         });
         numbered.filter(|(_, log)| !self.is_hidden(*log))
+    }
+
+    /// Returns the writer logs of a member, in the reverse order of their arrival. Archived ones come last.
+    pub fn latest_logs_of(&self, writer: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
+        self.logs_of_writer(writer, 0).map(|(_, log)| log)
     }
 
     /// *Archives* a log of this process, which no longer counts it among its recent ones. The numbers of

@@ -42,7 +42,7 @@ enum Manner {
     Silent,
     /// It answers pings, and confirms each fold.
     Confirms,
-    /// It answers pings, and proposes each fold under an id of its own.
+    /// It answers pings, and answers each request for a fold with one of its own.
     Competes,
 }
 
@@ -52,8 +52,8 @@ struct Stage {
     counter: u64,
     pages: Pages,
     manners: [Manner; CAST.len()],
-    /// The last request of the node for a fold. Its digests let an actor propose a fold that the node agrees to.
-    request: [u8; 60],
+    /// The last request of the node for a fold. Its digest lets an actor lead a fold that the node confirms.
+    request: [u8; 32],
     /// The nonce of the node's last survey.
     nonce: [u8; 4],
     /// The snapshot that is being written, and the last one that was stored.
@@ -112,7 +112,7 @@ impl Stage {
             counter: 0,
             pages: Pages::new(u.arbitrary()?),
             manners: [*u.choose(&[Manner::Confirms, Manner::Confirms, Manner::Competes])?; CAST.len()],
-            request: [0; 60],
+            request: [0; 32],
             nonce: [0; 4],
             written: Vec::new(),
             stored: Vec::new(),
@@ -191,23 +191,17 @@ impl Stage {
         let (mut request, checkpoint) = (self.request, id_bytes(self.pages.checkpoint(u)?));
         Ok(match u.int_in_range(0..=7)? {
             0..=2 => {
-                // The digests stay right if the proposal keeps its era, which is in the first four bytes.
-                let from = if u.ratio(3, 4)? && request != [0; 60] { 4 } else { 0 };
-                request[from..12].copy_from_slice(&checkpoint[from..]);
-                request[48..].copy_from_slice(&[&member[..], &number(u)?].concat());
-                self.pages.note_id(&request);
+                // The digest stays right if the request keeps its era.
+                let era = if u.ratio(3, 4)? { [request[4], request[5], request[6], request[7]] } else { number(u)? };
+                request[..8].copy_from_slice([number(u)?, era].as_flattened());
+                request[16..].copy_from_slice(&[&number(u)?[..], &number(u)?, &member].concat());
                 section(ExtensionKind::FoldRequest, 1, &[&request])
             }
             3 => {
-                let proposal = if u.ratio(3, 4)? { &request[..12] } else { &checkpoint };
-                section(ExtensionKind::FoldVote, 1, &[proposal, &member])
+                let nonce = if u.ratio(3, 4)? { &request[..4] } else { &checkpoint[..4] };
+                section(ExtensionKind::FoldVote, 1, &[nonce, &number(u)?, &member, &[u.int_in_range(0..=1)?]])
             }
-            4 | 5 => {
-                let pledge = [&checkpoint[..], &number(u)?, &number(u)?, &number(u)?].concat();
-                let absence = [&member[..], &number(u)?, &[u.int_in_range(0..=1)?]].concat();
-                let others = [&request[..24], &[0; 24]].concat();
-                section(ExtensionKind::FoldNotes, 1, &[&number(u)?, &pledge, &others, &absence])
-            }
+            4 | 5 => section(ExtensionKind::FoldNotes, 1, &[&checkpoint, &[u.int_in_range(0..=1)?]]),
             6 => {
                 let (flags, logs) = ([u.int_in_range(0..=1)?, 0, 0, 0], [self.pages.stamp(u)?, self.pages.stamp(u)?]);
                 section(
@@ -285,12 +279,11 @@ impl Stage {
                     self.reached.requests += 1;
                     self.request.copy_from_slice(sent.body);
                     let answer = if manner == Manner::Competes {
-                        self.request[4] ^= 1;
+                        self.request[0] ^= 1;
                         section(ExtensionKind::FoldRequest, 1, &[&self.request])
                     } else {
-                        section(ExtensionKind::FoldVote, 1, &[&sent.body[..12], &[0; 8]])
+                        section(ExtensionKind::FoldVote, 1, &[&sent.body[..4], &[0; 13]])
                     };
-                    self.pages.note_id(&self.request);
                     self.say(actor, |_| true, &answer);
                 }
                 Some(ExtensionKind::FoldVote) => self.reached.votes += 1,

@@ -48,15 +48,6 @@ impl Pages {
         self.recent.extend((write.life > 0).then_some(write));
     }
 
-    /// Remembers the log whose id these bytes begin with.
-    pub fn note_id(&mut self, bytes: &[u8]) {
-        let mut stamp = [0xff; Stamp::LEN];
-        stamp[..12].copy_from_slice(&bytes[..12]);
-        if !self.recent.contains(&Stamp::from_bytes(&stamp)) {
-            self.note(Stamp::from_bytes(&stamp));
-        }
-    }
-
     fn log(&self, u: &mut Unstructured<'_>, first_generation: u32) -> Result<Stamp> {
         let era = if self.is_wild && u.ratio(1, 16)? { *u.choose(&[0, u32::MAX])? } else { u.int_in_range(1..=12)? };
         let owner = NodeId::from_u64(u.int_in_range(0..=7_u64)? << 61 | u64::from(era));
