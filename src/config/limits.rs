@@ -94,8 +94,8 @@ pub struct Limits {
     /// The maximum number of topics that this node subscribes to by name. Default: 64. Beyond this limit, a
     /// subscription is refused.
     pub topics: u32,
-    /// The number of logs that this node holds. A log has the keys of one writer: there is one for each generation of a
-    /// member that has written keys of its own, and up to three for each process that has written shared keys. Default:
+    /// The number of logs that this node holds. A log has the keys of one writer: there is one for each member with
+    /// ephemeral attributes, and up to four for each process that has written shared keys or durable attributes. Default:
     /// 1,280, which is a quarter more than the number of members, but at most 8,192. Beyond this limit, a new log
     /// replaces one without keys, and the members [fold](crate::Node::folding) (merge) the logs of former writers once
     /// there are this many of them.

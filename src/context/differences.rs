@@ -178,13 +178,6 @@ impl Differences {
         }
     }
 
-    /// Keeps the wait short, because the last comparison has left out data. The next one may find the difference.
-    pub fn note_partial_comparison(&mut self, kind: FingerprintKind, peer: (MemberSlot, BootId)) {
-        if let Some(at) = self.find(kind, peer) {
-            self.0[at].fruitless = self.0[at].fruitless.min(DOUBLINGS_AFTER_CHANGE);
-        }
-    }
-
     /// Resets the backoff for a peer, because its fingerprint matches or it has sent new data.
     ///
     /// `peer` is only called if the list is not empty.

@@ -116,7 +116,7 @@ extensions! {
         rumor_ends::NextEnds => node.rumors.write_ends(&node.cx, writer);
     /// Asks whether the receiver holds the writes of several owners, or has them on disk.
     SurveyOfLogs(survey_of_logs::SurveyOfLogs<'a>) = (survey_of_logs::QUESTION_CODE, "survey_of_logs")
-        => node.states.on_survey_of_logs(&mut node.cx, sender, &body),
+        => node.states.on_survey_of_logs(&mut node.cx, &node.members, sender, &body),
         survey_of_logs::Question => {
             node.states.survey.write_question_of_logs(&node.states.store, content, writer);
             node.states.keeping.survey.write_question(&node.states.store, content, writer);

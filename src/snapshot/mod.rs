@@ -116,16 +116,17 @@ pub(crate) struct RawMember {
     pub presence: u8,
 }
 
-/// The metadata of a log whose entries precede this record: up to which version tombstones were forgotten, and whether
-/// entries may be missing.
+/// The metadata of a log whose entries precede this record: up to which version tombstones were forgotten.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
 pub(crate) struct RawLog {
     pub owner: U64,
     pub generation: U32,
     pub floor: RawSequence,
+    /// Written as 0, and ignored.
     pub partial: u8,
-    pub unused: u8,
+    /// Only in format 1: whether a memory error has destroyed an entry.
+    pub lost: u8,
 }
 
 /// Removes an entry of an earlier page or, with the version 0, an empty log.

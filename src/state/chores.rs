@@ -17,7 +17,7 @@ pub(super) enum Chore {
     Renew,
     /// Report the watched ephemeral attributes, which have appeared or disappeared with their owner.
     Announce,
-    /// Drop the ephemeral entries, unless the owner is up again.
+    /// Drop the ephemeral entries and their log, unless the owner is up again.
     Purge,
     /// Drop the entries with the mark [`MAYBE_REMOVED`], since no later write has replaced them.
     DropOmitted,
@@ -132,9 +132,6 @@ impl Chores {
         }
         if change != OwnerChange::Up {
             record.owner_down_since = now;
-        }
-        if change != OwnerChange::Forgotten {
-            record.end_refetch();
         }
         self.add(log, if change == OwnerChange::Down { Chore::CheckContributions } else { Chore::Purge }, 0);
     }

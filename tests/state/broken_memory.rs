@@ -160,6 +160,9 @@ fn the_scrub_stops_a_damaged_node() {
 #[test]
 fn no_snapshot_ends_after_damage() {
     let mut replicas = Replicas::in_step();
+    // Only what belongs on the disk is checked on its way there.
+    let write = Write { key: KEY, value: Some(VALUE), class: Class::Normal, durable: true, ttl: None };
+    replicas.0.nodes[0].handle_input(replicas.0.now, Input::Write(write)).expect("room");
     replicas.flip(0, Node::STATE_ENTRY_BITS);
     let Pair { nodes: [node, _], now } = &mut replicas.0;
     node.keep_snapshots();

@@ -104,27 +104,32 @@ fn falsely_dead_owners_regain_their_keys() {
 }
 
 #[test]
-fn durable_keys_survive_an_interrupted_refetch() {
-    let retention = Duration::from_secs(20);
-    let config = Config { down_retention: retention, ..Config::default() };
+fn the_log_of_a_forgotten_owner_goes_and_returns_with_it() {
+    let config = Config { down_retention: Duration::from_secs(20), ..Config::default() };
     let (mut world, hosts) = replicas(9, 3, &config, 0);
-    write(&mut world, hosts[2], durable("config", "a")).expect("taken");
     write(&mut world, hosts[2], own("load", "1")).expect("taken");
     world.run_for(Span::secs(5));
-    let id = world.id(hosts[2]);
     world.pause(hosts[2]);
-    let gone = world.run_until(Span::secs(120), |w| w.node(hosts[0]).is_some_and(|node| node.member(id).is_none()));
-    assert!(gone.is_some(), "it is forgotten, and its ephemeral keys are dropped");
-    world.run_for(Span::secs(10));
+    world.run_for(Span::secs(120));
+    assert_eq!(world.node(hosts[0]).expect("it runs").state_used(), (0, 0, 0));
     world.resume(hosts[2]);
-    let anew = world.run_until(Span::secs(10), |w| w.node(hosts[0]).is_some_and(|node| node.watermark(id, 1) == 0));
-    assert!(anew.is_some(), "it is up again, and its log is fetched from the beginning");
-    world.crash(hosts[2], Death::Refusing);
-    world.restart(hosts[2], None, &[world.addr(hosts[0])]).expect("as before");
-    let back = world.run_until(Span::secs(60), |w| value_at(w, hosts[2], hosts[2], "config").is_some());
-    assert!(back.is_some(), "the others return the durable key to its owner");
-    world.run_for(Span::secs(30));
-    assert!(converged(&world, &hosts));
+    let back = world.run_until(Span::secs(60), |w| converged(w, &hosts) && held(w, hosts[0]).len() == 1);
+    assert!(back.is_some());
+}
+
+#[test]
+fn a_survey_outlasts_the_generation_of_its_write() {
+    let (mut world, hosts) = replicas(1, 3, &Config::default(), 0);
+    world.pause(hosts[2]);
+    write(&mut world, hosts[0], own("load", "1")).expect("taken");
+    let last = world.node(hosts[0]).expect("it runs").last_write();
+    world.survey(hosts[0], last).expect("it is a member");
+    world.set_tags(hosts[0], &[("role", "new")]).expect("a short tag");
+    world.run_for(Span::millis(500));
+    world.resume(hosts[2]);
+    world.run_for(Span::secs(10));
+    let node = world.node(hosts[0]).expect("it runs");
+    assert_eq!((node.state_used().1, node.coverage().map(|coverage| coverage.held)), (1, Some(3)));
 }
 
 #[test]

@@ -1,10 +1,10 @@
-//! No call grows with the former generations of an owner, as counted in the entries and logs that the calls touch.
+//! The former generations of an owner leave nothing behind, and no call grows with them.
 
 use core::time::Duration;
 
 use bruit::{Config, Instant, Limits, Mode, Node, Profile, Span};
 
-use super::support::{durable, removed};
+use super::support::own;
 use crate::common::pair::{Pair, addr};
 use crate::common::params::params_with;
 
@@ -73,78 +73,31 @@ impl Counted {
         self.run_until(|[a, b]| a.state_root() == b.state_root() && a.state_used().0 == b.state_used().0);
     }
 
-    fn comparisons(&self) -> u64 {
-        self.pair.nodes.iter().map(|node| node.counters().state_repairs).sum()
-    }
-
-    fn write(&mut self, key: &str) {
-        self.call(0, |node, now| node.write(now, durable(key, "x"))).expect("there is room");
-    }
-
-    /// Begins generations that each leave the tombstone of a durable attribute. A value would move on to the next one.
+    /// Begins generations that each have an attribute of their own.
     fn add_generations(&mut self, count: u32) {
         for _ in 0..count {
             self.generations += 1;
             let number = self.generations.to_string();
             self.call(0, |node, now| node.set_tags(now, [("version", number.as_str())])).expect("a short tag");
-            self.write(&number);
-            self.call(0, |node, now| node.write(now, removed(&number))).expect("it was written");
+            self.call(0, |node, now| node.write(now, own("version", &number))).expect("there is room");
             self.run(Span::millis(20));
         }
     }
-
-    /// Returns the longest call since the last phase.
-    fn end_phase(&mut self, name: &'static str) -> (&'static str, u64) {
-        (name, core::mem::take(&mut self.longest))
-    }
-}
-
-fn assert_bounded<const N: usize>([small, large]: [[(&str, u64); N]; 2]) {
-    println!("{small:?}\n{large:?}");
-    for ((phase, small), (_, large)) in small.into_iter().zip(large) {
-        assert!(large <= 2 * small.max(STEP), "{phase}: a call touches {large} entries, and {small} in a small store");
-    }
 }
 
 #[test]
-fn an_owner_of_many_generations_comes_is_compared_and_goes() {
-    assert_bounded([300, 3_000].map(|generations| {
-        let mut nodes = Counted::new(Mode::PushPull);
-        nodes.add_generations(generations);
-        nodes.agree();
-        assert!(nodes.pair.nodes[1].state_used().0 >= generations);
-        let comes = nodes.end_phase("it takes new generations");
-        nodes.is_cut = true;
-        nodes.add_generations(40);
-        nodes.run(Span::secs(30));
-        nodes.is_cut = false;
-        nodes.agree();
-        assert!(nodes.comparisons() > 0);
-        let is_compared = nodes.end_phase("a member returns that has missed some");
-        nodes.is_cut = true;
-        nodes.run_until(|[_, other]| other.members_up() == 1);
-        let fails = nodes.end_phase("it fails");
-        nodes.run_until(|[_, other]| other.members().count() == 1);
-        let is_forgotten = nodes.end_phase("it is forgotten");
-        nodes.run(Span::secs(600));
-        [comes, is_compared, fails, is_forgotten, nodes.end_phase("the store is scrubbed")]
-    }));
-}
-
-#[test]
-fn no_old_generation_starves() {
+fn an_owner_of_many_generations_has_one_log() {
     for mode in Mode::ALL {
         let mut nodes = Counted::new(mode);
-        // The first time, the peer holds none of the logs. Then it lacks some that are not the latest.
-        for (missed, later) in [(400, 0), (20, 20)] {
-            nodes.is_cut = true;
-            nodes.add_generations(missed);
-            nodes.run(Span::secs(30));
-            nodes.is_cut = false;
-            nodes.add_generations(later);
-            let generation = nodes.pair.nodes[0].me().incarnation.generation();
-            nodes.agree();
-            assert_eq!(nodes.pair.nodes[0].me().incarnation.generation(), generation, "{mode:?}");
+        for (is_cut, generations) in [(false, 600), (true, 400), (false, 20)] {
+            nodes.is_cut = is_cut;
+            nodes.add_generations(generations);
         }
+        let generation = nodes.pair.nodes[0].me().incarnation.generation();
+        nodes.agree();
+        nodes.run(Span::secs(5));
+        assert_eq!(nodes.pair.nodes.each_ref().map(|node| node.state_used().1), [1, 1], "{mode:?}");
+        assert_eq!(nodes.pair.nodes[0].me().incarnation.generation(), generation, "{mode:?}");
+        assert!(nodes.longest <= 2 * STEP, "{mode:?}: a call touches {} entries", nodes.longest);
     }
 }

@@ -155,7 +155,7 @@ impl Node {
                 self.states.on_state_span(&mut self.cx, *sender, span);
                 self.serve_state_requests();
             }
-            Section::Survey(raw) => self.states.on_survey_request(&mut self.cx, *sender, raw),
+            Section::Survey(raw) => self.states.on_survey_request(&mut self.cx, &self.members, *sender, raw),
             Section::Surveyed(raw) => self.states.on_surveyed(&mut self.cx, &self.members, *sender, raw),
             Section::Averages(flows) => self.averaging.on_averages(&mut self.cx, &self.members, *sender, &flows),
             // A section of an unknown kind may be an extension. Extensions are processed later, after all other

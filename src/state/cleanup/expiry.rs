@@ -1,6 +1,6 @@
 //! Marks entries as [settled](crate::state), removes expired ones, and scrubs the store, since memory can fail.
 
-use crate::bounded::{EntrySlot, LogSlot};
+use crate::bounded::EntrySlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::state::States;
@@ -10,28 +10,15 @@ use crate::state::repair::missing_versions::Gaps;
 use crate::state::store::{Budget, Entry, EntryStage, LogKind, Store};
 use crate::types::{Instant, Span};
 
-/// The number of logs that a scrub may put to [rest](Store::rest_if_old).
-const LOGS_PER_SCRUB: usize = 16;
-
 /// The progress of the periodic check for memory errors.
 #[derive(Debug)]
 pub(in crate::state) struct Scrub {
     slot: EntrySlot,
-    log: LogSlot,
 }
 
 impl Scrub {
     pub const fn new() -> Self {
-        Self { slot: EntrySlot::FIRST, log: LogSlot::FIRST }
-    }
-
-    fn rest_old_logs(&mut self, store: &mut Store) {
-        for _ in 0..LOGS_PER_SCRUB {
-            let log = store.first_log_from(self.log);
-            self.log = log.map_or(LogSlot::FIRST, LogSlot::next);
-            let Some(log) = log else { return };
-            store.rest_if_old(log);
-        }
+        Self { slot: EntrySlot::FIRST }
     }
 
     /// Returns the next entry to check.
@@ -114,7 +101,10 @@ impl States {
                 budget.spend(Budget::SEARCH);
             }
             match entry.stage() {
-                EntryStage::Superseded => self.store.release_ghost(slot),
+                EntryStage::Superseded => {
+                    self.store.release_ghost(slot);
+                    self.release_if_ended(entry.log());
+                }
                 EntryStage::Settling | EntryStage::Settled if self.store.is_garbage(slot) => {}
                 EntryStage::Settling | EntryStage::Settled
                     if self.reader().ends_at(cx, slot, &entry).is_some_and(|at| at <= now) =>
@@ -176,7 +166,6 @@ impl States {
     /// Checks one entry for memory errors (rule R20 in `docs/rules.md`). Called periodically.
     pub(crate) fn scrub_state(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
-        self.scrub.rest_old_logs(&mut self.store);
         let store = &self.store;
         let Some(slot) = self.scrub.next_entry(store) else { return };
         let log = store.get(slot).log();

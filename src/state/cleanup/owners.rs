@@ -4,7 +4,7 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::chores::{Chores, OwnerChange};
+use crate::state::chores::{Chore, Chores, OwnerChange};
 use crate::state::store::{Budget, Log, LogId, Store, sample_logs};
 use crate::types::{Instant, NodeId};
 
@@ -33,10 +33,6 @@ impl States {
             return Some(log);
         }
         self.release_old_logs(cx, members);
-        if !cx.is_member() {
-            // A seed or a snapshot also has the dormant logs.
-            self.store.rest_old_logs(owner);
-        }
         let added = self.store.add_log(owner, generation, now);
         let (me, id) = (cx.me.id, LogId { owner, generation });
         // Without the empty log of a member that is up, this node may accept a late copy of a key that the member has
@@ -94,6 +90,15 @@ impl States {
         true
     }
 
+    /// Releases an ephemeral log whose generation is not up, once nothing is left of it.
+    pub(in crate::state) fn release_if_ended(&mut self, log: LogSlot) {
+        let record = self.store.log(log);
+        let has_ended = record.is_ephemeral() && !record.owner_is_up && !self.chores.has(log, Chore::Renew);
+        if has_ended && record.is_empty() && record.ghosts == 0 {
+            self.release_log(log);
+        }
+    }
+
     /// Releases a log that has no entries.
     pub(in crate::state) fn release_log(&mut self, log: LogSlot) {
         self.folds.forget_log(log, self.store.log(log).id());
@@ -112,19 +117,11 @@ impl States {
         }
         let member = members.table.get(slot);
         let (id, generation) = (member.id, member.incarnation.generation());
-        self.store.rest_old_logs(id);
         while let Some(log) = self.store.up_log_of(id) {
             self.store.set_owner_up(log, false);
         }
         if let Some(log) = self.store.find_log(id, generation) {
             self.store.set_owner_up(log, true);
-            let record = self.store.log_mut(log);
-            if core::mem::take(&mut record.partial) {
-                // This log lacks ephemeral entries that were dropped while the owner seemed to be down. The owner still
-                // has them, so fetch the whole log again.
-                record.begin_refetch();
-                self.gaps.forget_log(self.store.log(log).id());
-            }
         }
         let former = LogId { owner: id, generation: generation.saturating_sub(1) };
         if self.chores.note_change_upto(&mut self.store, cx.now(), former, OwnerChange::Up) > 0 {
@@ -165,8 +162,6 @@ impl States {
 fn end_owner(store: &mut Store, chores: &mut Chores, now: Instant, owner: NodeId, change: OwnerChange) -> bool {
     while let Some(log) = store.up_log_of(owner) {
         store.set_owner_up(log, false);
-        // The log need not be among the latest ones, and a fetch must end before the owner can return.
-        chores.note_change(store, now, log, change);
     }
     chores.note_change_upto(store, now, LogId { owner, generation: u32::MAX }, change) > 0
 }

@@ -108,10 +108,10 @@ impl Resets {
     }
 }
 
-/// Records that this node has no version of a log. That follows each entry that a reset drops, since a page may raise
+/// Records that this node has no version of a log. That follows each entry that a reset or a purge drops, since a page may raise
 /// the watermark in between.
 pub(in crate::state) fn forget_versions(store: &mut Store, gaps: &mut Gaps, log: LogSlot) {
     gaps.forget_log(store.log(log).id());
     let record = store.log_mut(log);
-    (record.complete, record.complete_before_refetch, record.floor, record.partial) = (0, 0, 0, false);
+    (record.complete, record.floor) = (0, 0);
 }

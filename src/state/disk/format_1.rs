@@ -93,7 +93,7 @@ fn take_named<'a>(
         let raw: RawLog = record.fields()?;
         let Some(id) = named(NodeId::from_u64(raw.owner.get()), raw.generation.get()) else { return Ok(false) };
         if let Some(log) = logs.get_mut(&id) {
-            (log.floor, log.has_lost_entries) = (log.floor.max(raw.floor.get()), raw.unused != 0);
+            (log.floor, log.has_lost_entries) = (log.floor.max(raw.floor.get()), raw.lost != 0);
         }
     } else if record.kind == Kind::Removal {
         let raw: RawRemoval = record.fields()?;
@@ -158,7 +158,7 @@ struct Pages<'a> {
 
 impl Pages<'_> {
     const fn head(&self, base: u64, upto: u64) -> StateHead {
-        StateHead { owner: self.id.owner, life: self.id.generation, base, upto, floor: 0, partial: false }
+        StateHead { owner: self.id.owner, life: self.id.generation, base, upto, floor: 0 }
     }
 
     /// Appends a page with the next entry.
@@ -184,13 +184,7 @@ impl Pages<'_> {
     fn end(mut self, floor: u64) {
         self.advance(self.complete);
         let (owner, generation) = (self.id.owner.as_u64().into(), self.id.generation.into());
-        let raw = RawLog {
-            owner,
-            generation,
-            floor: RawSequence::new(floor),
-            partial: (self.id.kind() == LogKind::Named).into(),
-            unused: 0,
-        };
+        let raw = RawLog { owner, generation, floor: RawSequence::new(floor), partial: 0, lost: 0 };
         put(self.out, Kind::Log, &[raw.as_bytes()]);
     }
 }

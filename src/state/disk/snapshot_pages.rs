@@ -3,7 +3,7 @@
 //!
 //! The pages of a log are contiguous, and leave out ephemeral entries. A log that changes after it was copied gets
 //! further pages, and a copied entry or log that is dropped gets a removal record. So an addition to a snapshot is only
-//! its continuation. Floors and flags have separate records, because a floor that rose between two pages would make the
+//! its continuation. Floors have separate records, because a floor that rose between two pages would make the
 //! receiver fetch the log again.
 
 use zerocopy::IntoBytes;
@@ -75,16 +75,14 @@ impl Copier<'_> {
     /// Appends the next record of a log. Returns `Ok(false)` if the log is fully copied, and `Err` with the slot of an
     /// entry that a memory error has damaged.
     fn copy_log(&mut self, log: LogSlot, copied: &mut CopiedLog, out: &mut Vec<u8>) -> Result<bool, EntrySlot> {
-        let Log { owner, generation, complete, complete_before_refetch, floor, partial, .. } = *self.store.log(log);
-        // A log that is being fetched again lacks only ephemeral entries.
-        let watermark = complete.max(complete_before_refetch);
-        if watermark > copied.complete {
+        let Log { owner, generation, complete, floor, .. } = *self.store.log(log);
+        if complete > copied.complete {
             let next = self.next_to_copy(log, copied.complete);
-            copied.complete = self.copy_page((log, next), (copied.complete, watermark), copied, out)?;
+            copied.complete = self.copy_page((log, next), (copied.complete, complete), copied, out)?;
             return Ok(true);
         }
         let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
-        tracker.is_spoiled |= watermark < copied.complete;
+        tracker.is_spoiled |= complete < copied.complete;
         let Some(after_gap) = self.next_after_gap(log, copied.complete) else { return Ok(true) };
         if let Some(slot) = after_gap {
             let version = self.store.get(slot).version();
@@ -93,11 +91,10 @@ impl Copier<'_> {
             return Ok(true);
         }
         copied.has_gap &= self.store.last_version(log) > complete;
-        let partial = partial || complete < watermark || copied.has_skipped || copied.partial;
-        let wanted = CopiedLog { floor: floor.max(copied.floor), partial, ..*copied };
-        if core::mem::replace(copied, wanted) != wanted {
-            let (owner, generation, floor) = (owner.as_u64().into(), generation.into(), RawSequence::new(wanted.floor));
-            let raw = RawLog { owner, generation, floor, partial: partial.into(), unused: 0 };
+        if floor > copied.floor {
+            copied.floor = floor;
+            let (owner, generation, floor) = (owner.as_u64().into(), generation.into(), RawSequence::new(floor));
+            let raw = RawLog { owner, generation, floor, partial: 0, lost: 0 };
             put(out, Kind::Log, &[raw.as_bytes()]);
         }
         Ok(false)
@@ -145,7 +142,7 @@ impl Copier<'_> {
     ) -> Result<u64, EntrySlot> {
         const HEAD: usize = size_of::<RawStatePage>();
         let &Log { owner, generation, .. } = self.store.log(log);
-        let mut head = StateHead { owner, life: generation, base, upto: last, floor: 0, partial: false };
+        let mut head = StateHead { owner, life: generation, base, upto: last, floor: 0 };
         let begin = out.len();
         put(out, Kind::Page, &[&[0; 1 + HEAD]]);
         let (mut before, mut count, mut checks, mut visited, mut cursor) = (base, 1, 0_u64, 0, None);
@@ -175,8 +172,6 @@ impl Copier<'_> {
                 if let Some(tracker) = &mut self.store.tracker {
                     tracker.set_copied(slot, true);
                 }
-            } else {
-                copied.has_skipped = true;
             }
             (visited, cursor, next) = (visited + 1, Some(slot), self.store.next_in_log(slot));
         }
@@ -217,6 +212,9 @@ impl States {
         let sender = Sender { addr: members.table.addr(LOCAL_SLOT), id: cx.me.id, boot: cx.me.boot, slot: None };
         let StateHead { owner, life, .. } = page.head();
         let result = self.on_state_page(cx, members, sender, page);
+        if let Some(log) = self.store.find_log(owner, life).filter(|log| self.store.log(*log).is_ephemeral()) {
+            self.store.log_mut(log).is_old = true;
+        }
         self.continue_visible_jobs(cx, members, &mut Budget::new(u32::MAX));
         match result {
             PageResult::Done => Ok(()),
@@ -228,12 +226,11 @@ impl States {
         }
     }
 
-    /// Applies the floor and the flags of a log.
+    /// Applies the floor of a log.
     pub(crate) fn restore_log(&mut self, raw: &RawLog) {
         if let Some(log) = self.store.find_log(NodeId::from_u64(raw.owner.get()), raw.generation.get()) {
             let record = self.store.log_mut(log);
             record.floor = record.floor.max(raw.floor.get());
-            record.partial = raw.partial != 0;
         }
     }
 

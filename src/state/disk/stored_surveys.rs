@@ -4,6 +4,7 @@
 //! second answer follows when it is on disk.
 
 use crate::context::{Context, Sender};
+use crate::members::Members;
 use crate::state::messages::survey_of_logs::{Answer, Status, SurveyOfLogs};
 use crate::state::{States, answer};
 use crate::types::Phase;
@@ -11,11 +12,18 @@ use crate::wire::RawSequence;
 
 impl States {
     /// Answers the survey of another member.
-    pub(crate) fn on_survey_of_logs(&mut self, cx: &mut Context, sender: Sender, survey: &SurveyOfLogs<'_>) {
+    pub(crate) fn on_survey_of_logs(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        survey: &SurveyOfLogs<'_>,
+    ) {
         if sender.slot.is_none() || cx.phase() != Phase::Joined {
             return;
         }
-        let mut held = survey.logs().map(|log| (self.reader().watermark(log.owner, log.life), log.version)).peekable();
+        let mut held =
+            survey.logs().map(|log| (self.reader().confirmed_upto(members, log.log()), log.version)).peekable();
         let complete = RawSequence::new(held.peek().map_or(0, |(complete, _)| *complete));
         let lacking = (0..).zip(held).find(|(_, (complete, version))| complete < version);
         let mut reply = Answer {

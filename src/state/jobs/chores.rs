@@ -29,9 +29,17 @@ impl States {
                 }
                 Step::Begin => {}
                 Step::Entry(slot) => self.do_chores(cx, members, slot, todo, budget),
-                Step::End if todo.has(Chore::Renew) => self.commit(cx, members, Class::Normal),
-                Step::End if todo.has(Chore::Forget) => forget_versions(&mut self.store, &mut self.gaps, log),
-                Step::End => {}
+                Step::End => {
+                    if todo.has(Chore::Forget) {
+                        forget_versions(&mut self.store, &mut self.gaps, log);
+                    }
+                    if todo.has(Chore::Purge) {
+                        self.release_if_ended(log);
+                    }
+                    if todo.has(Chore::Renew) {
+                        self.commit(cx, members, Class::Normal);
+                    }
+                }
             }
         }
     }
@@ -69,8 +77,13 @@ impl States {
         }
         if todo.has(Chore::Purge) && entry.is_ephemeral() && !is_up {
             budget.spend(Budget::CHANGE);
-            self.store.log_mut(log).partial = true;
-            self.drop_entry(now, slot);
+            if self.store.log(log).is_ephemeral() {
+                // If the owner returns, the whole log is fetched again.
+                self.drop_entry(now, slot);
+                forget_versions(&mut self.store, &mut self.gaps, log);
+            } else {
+                self.drop_for_good(cx, slot);
+            }
         } else if todo.has(Chore::Forget) && self.store.key(slot) != RESET_KEY {
             budget.spend(Budget::CHANGE);
             // The key has no value until its owner sends it again.

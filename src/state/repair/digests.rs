@@ -11,10 +11,9 @@ use arrayvec::ArrayVec;
 
 use super::directions::Directions;
 use super::missing_versions::{Gaps, LOGS_MAX};
-use super::turns::{LISTED_MAX, SURELY_LISTED, Turn};
 use crate::bounded::{LogSlot, Marks};
 use crate::state::chores::{Chore, Chores};
-use crate::state::store::{EntryStage, Log, LogId, Store};
+use crate::state::store::{EntryStage, LogId, Store};
 use crate::types::{Instant, NodeId, Rng, Span};
 use crate::wire::{
     Kind, LogDigest, RawStateListing, StateBuckets, StateListing, StateWant, Writer, state_bucket_of,
@@ -29,6 +28,8 @@ const RESPONSE_LOGS_MAX: usize = 128;
 const FOLLOWED_SETTLE_TIMES: u32 = 2;
 /// The search for logs that the peer has not listed gives up after about this many empty ones.
 const SKIPPED_MAX: usize = 256;
+/// The maximum number of logs in a listing.
+const LISTED_MAX: usize = u8::MAX as usize - 1;
 /// The slots of the logs in a [listing](crate::state).
 type Listed = ArrayVec<LogSlot, LISTED_MAX>;
 /// The records of a listing.
@@ -59,14 +60,10 @@ pub(super) struct ListingResponse<'a> {
     pub diverged: ArrayVec<NodeId, LISTED_MAX>,
     /// Whether the listing may have writes of another process with this node's name.
     pub may_show_namesake: bool,
-    /// The owner of a log that this node is fetching again, and of which the peer has no more.
-    pub awaited_owner: Option<NodeId>,
     /// Whether the listed logs differ only in writes that this node is receiving anyway.
     pub lacks_nothing: bool,
     /// Whether, in addition, the peer has all versions that have settled here.
     pub neither_lacks: bool,
-    /// Whether an owner has more logs than one comparison looks at.
-    pub is_partial: bool,
 }
 
 impl<'a> ListingResponse<'a> {
@@ -82,23 +79,14 @@ impl<'a> ListingResponse<'a> {
             pages: ArrayVec::new(),
             diverged: ArrayVec::new(),
             may_show_namesake: false,
-            awaited_owner: None,
             lacks_nothing: false,
             neither_lacks: false,
-            is_partial: false,
         }
     }
 
     /// Whether entries are missing on either side.
     pub fn differs(&self) -> bool {
         self.needs_listing_back || !self.missing.is_empty() || !self.requests.is_empty() || !self.pages.is_empty()
-    }
-
-    /// Notes that the peer has no further versions of a log.
-    const fn note_no_more(&mut self, record: &Log) {
-        if record.complete_before_refetch > record.complete {
-            self.awaited_owner = Some(record.owner);
-        }
     }
 
     /// Records that the peer has listed a log of this node. Returns `false` if that was recorded before.
@@ -175,24 +163,16 @@ impl OwnLogs<'_> {
     /// Compares a peer's listing with these logs. `response` is empty, and gets the result.
     pub fn compare(&self, listing: &StateListing<'_>, response: &mut ListingResponse<'_>) {
         let (theirs, salt): (Digests, _) = (listing.logs().collect(), listing.head.salt());
-        let is_whole = theirs.len() < SURELY_LISTED || !ends_with_one_prefix(listing.head);
-        (response.lacks_nothing, response.neither_lacks) = (is_whole, is_whole);
-        let (mut turn, mut differing) = (Turn::default(), Digests::new());
-        for alike in theirs.chunk_by(|one, next| one.owner == next.owner) {
-            turn.select_to_match(self.store, alike[0].owner, salt);
-            response.is_partial |= turn.is_partial;
-            // First match the logs that are equal on both sides. A record has only a part of the owner's id and of the
-            // generation, so it may match several logs. The fewer logs are left, the rarer this is.
-            differing.clear();
-            differing
-                .extend(alike.iter().filter(|theirs| !self.match_equal_log(response, &turn, salt, theirs)).copied());
-            for theirs in &differing {
-                response.lacks_nothing = response.lacks_nothing
-                    && self.logs_matching(&turn, theirs).any(|log| self.is_following(log, theirs));
-                response.neither_lacks =
-                    response.neither_lacks && response.lacks_nothing && self.covers_settled(&turn, theirs);
-                self.compare_log(response, &turn, theirs);
-            }
+        (response.lacks_nothing, response.neither_lacks) = (true, true);
+        // First match the logs that are equal on both sides. A record has only a part of the owner's id and of the
+        // generation, so it may match several logs. The fewer logs are left, the rarer this is.
+        let differing: Digests =
+            theirs.into_iter().filter(|theirs| !self.match_equal_log(response, salt, theirs)).collect();
+        for theirs in &differing {
+            response.lacks_nothing =
+                response.lacks_nothing && self.logs_matching(theirs).any(|log| self.is_following(log, theirs));
+            response.neither_lacks = response.neither_lacks && response.lacks_nothing && self.covers_settled(theirs);
+            self.compare_log(response, theirs);
         }
         self.send_unlisted(response, listing.head);
     }
@@ -220,34 +200,29 @@ impl OwnLogs<'_> {
         &self,
         response: &mut ListingResponse<'_>,
         head: &RawStateListing,
-        mut from: NodeId,
+        from: NodeId,
     ) -> Option<NodeId> {
-        let (mut turn, mut skipped) = (Turn::default(), 0);
+        let mut skipped = 0;
         for bucket in head.buckets().from(state_bucket_of(from)) {
             let (first, last) = ids_covered(head, bucket);
-            while let Some(end) = turn.select(self.store, (first.max(from), last), head.salt()) {
-                response.neither_lacks &= !turn.is_partial;
-                for log in turn.logs.iter().copied() {
-                    if response.pages.is_full() || response.needs_listing_back && !response.directions.sends {
-                        response.neither_lacks = false;
-                        return None;
-                    }
-                    let record = self.store.log(log);
-                    if response.is_listed(log) {
-                        continue;
-                    }
-                    response.note_no_more(record);
-                    if record.is_empty() || record.complete == 0 {
-                        skipped += 1;
-                    } else {
-                        response.neither_lacks = false;
-                        response.send(StateWant { owner: record.owner, life: record.generation, after: 0 });
-                    }
+            for log in self.store.logs_in(first.max(from), last) {
+                let record = self.store.log(log);
+                if response.is_listed(log) {
+                    continue;
                 }
-                from = NodeId::from_u64(end.as_u64().checked_add(1)?);
+                if record.is_empty() || record.complete == 0 || !self.store.is_offered(log) {
+                    skipped += 1;
+                } else {
+                    response.neither_lacks = false;
+                    response.send(StateWant { owner: record.owner, life: record.generation, after: 0 });
+                }
+                if response.pages.is_full() || response.needs_listing_back && !response.directions.sends {
+                    response.neither_lacks = false;
+                    return None;
+                }
                 if skipped >= SKIPPED_MAX {
                     response.neither_lacks = false;
-                    return Some(from);
+                    return Some(record.owner);
                 }
             }
         }
@@ -256,15 +231,15 @@ impl OwnLogs<'_> {
 
     /// Finds an unmatched local log with the same digest as `theirs`, and marks it as listed. Returns whether there is
     /// one.
-    fn match_equal_log(&self, response: &mut ListingResponse<'_>, turn: &Turn, salt: u32, theirs: &LogDigest) -> bool {
+    fn match_equal_log(&self, response: &mut ListingResponse<'_>, salt: u32, theirs: &LogDigest) -> bool {
         let is_equal = |log: &LogSlot| !response.is_listed(*log) && log_digest(self.store, *log, salt) == *theirs;
-        let log = self.logs_matching(turn, theirs).find(is_equal);
+        let log = self.logs_matching(theirs).find(is_equal);
         log.is_some_and(|log| response.mark_listed(log))
     }
 
     /// Handles a peer's digest that equals no local one: finds its log, and exchanges the versions that one side lacks.
-    fn compare_log(&self, response: &mut ListingResponse<'_>, turn: &Turn, theirs: &LogDigest) {
-        let mut candidates = self.logs_matching(turn, theirs).filter(|log| !response.is_listed(*log));
+    fn compare_log(&self, response: &mut ListingResponse<'_>, theirs: &LogDigest) {
+        let mut candidates = self.logs_matching(theirs).filter(|log| !response.is_listed(*log));
         let (log, other) = (candidates.next(), candidates.next());
         drop(candidates);
         let Some(log) = log else {
@@ -281,21 +256,14 @@ impl OwnLogs<'_> {
             }
             return;
         };
-        if turn.is_partial {
-            self.request_matching_logs(response, turn, theirs);
-            return;
-        }
         if other.is_some() {
-            self.exchange_matching(response, turn, theirs);
+            self.exchange_matching(response, theirs);
             return;
         }
         response.mark_listed(log);
         let record = self.store.log(log);
         let (owner, generation, complete) = (record.owner, record.generation, record.complete);
         let is_own = owner == self.named.owner && generation >= self.named.generation;
-        if theirs.complete <= complete {
-            response.note_no_more(record);
-        }
         // Request or send only the versions above the lower watermark. If the sender of a page has forgotten
         // tombstones, its floor shows this, and the receiver requests earlier versions too.
         match theirs.complete.cmp(&complete) {
@@ -340,9 +308,9 @@ impl OwnLogs<'_> {
     }
 
     /// Whether a digest matches only one log, and its watermark covers the entries that have settled here.
-    fn covers_settled(&self, turn: &Turn, theirs: &LogDigest) -> bool {
-        let mut logs = self.logs_matching(turn, theirs);
-        let (Some(log), None, false) = (logs.next(), logs.next(), turn.is_partial) else { return false };
+    fn covers_settled(&self, theirs: &LogDigest) -> bool {
+        let mut logs = self.logs_matching(theirs);
+        let (Some(log), None) = (logs.next(), logs.next()) else { return false };
         let (store, record) = (self.store, self.store.log(log));
         let is_young = |slot| store.get(slot).stage() == EntryStage::Settling;
         match theirs.complete.cmp(&record.complete) {
@@ -356,29 +324,14 @@ impl OwnLogs<'_> {
         }
     }
 
-    /// Returns the slots of the logs in the turn of a digest's owner that match its shortened generation.
-    fn logs_matching<'t>(&self, turn: &'t Turn, theirs: &LogDigest) -> impl Iterator<Item = LogSlot> + use<'t> {
-        turn.matching(self.store, theirs.life).iter().copied()
-    }
-
-    /// Handles a peer's digest that may also be of a log outside of the turn. The logs in the turn stay unlisted, so they are
-    /// sent with the other unlisted ones.
-    fn request_matching_logs(&self, response: &mut ListingResponse<'_>, turn: &Turn, theirs: &LogDigest) {
-        // The latest logs are listed first. An owner that is asked for versions that it has never written takes a new generation.
-        let may_be_present = !response.requests.contains(&request_matching(theirs));
-        response.request_once(request_matching(theirs));
-        for log in self.logs_matching(turn, theirs) {
-            let &Log { owner, generation, complete, owner_is_up, .. } = self.store.log(log);
-            if theirs.complete > complete && !response.is_listed(log) && (may_be_present || !owner_is_up) {
-                response.add_missing(StateWant { owner, life: generation, after: complete }, theirs.complete);
-            }
-        }
+    fn logs_matching(&self, theirs: &LogDigest) -> impl Iterator<Item = LogSlot> + use<'_> {
+        logs_alike(self.store, theirs.owner, theirs.life)
     }
 
     /// Handles a peer's digest that matches several logs, by exchanging all of them in full.
-    fn exchange_matching(&self, response: &mut ListingResponse<'_>, turn: &Turn, theirs: &LogDigest) {
+    fn exchange_matching(&self, response: &mut ListingResponse<'_>, theirs: &LogDigest) {
         response.request_once(request_matching(theirs));
-        for log in self.logs_matching(turn, theirs) {
+        for log in self.logs_matching(theirs) {
             let record = self.store.log(log);
             if theirs.complete > record.complete {
                 response.add_missing(
@@ -394,23 +347,11 @@ impl OwnLogs<'_> {
     }
 }
 
-/// Stops fetching a log again if the listing of its owner shows that this process has not written it. The log then goes to
-/// the owner, which takes a higher generation.
-pub(super) fn end_futile_refetch(store: &mut Store, id: LogId, listing: &StateListing<'_>) {
-    let Some(log) = store.find_log(id.owner, id.generation) else { return };
-    let (known, bucket) = (store.log(log).complete_before_refetch, state_bucket_of(id.owner));
-    if known <= store.log(log).complete {
-        return;
-    }
-    let head = listing.head;
-    let is_covered =
-        (head.first()..=head.last()).contains(&id.owner) && head.buckets().from(bucket).next() == Some(bucket);
-    let of_owner = || listing.logs().filter(|theirs| theirs.owner == LogDigest::alike(id.owner).0);
-    let is_written =
-        of_owner().any(|theirs| theirs.life == LogDigest::life_of(id.generation) && theirs.complete >= known);
-    if is_covered && !is_written && of_owner().count() < SURELY_LISTED {
-        store.log_mut(log).end_refetch();
-    }
+/// Returns the logs that match the shortened owner and generation of a digest, the latest first.
+pub(super) fn logs_alike(store: &Store, owner: NodeId, life: u8) -> impl Iterator<Item = LogSlot> + '_ {
+    let (first, last) = LogDigest::alike(owner);
+    let latest = store.logs_back_from(LogId { owner: last, generation: u32::MAX }, first).take(LISTED_MAX);
+    latest.filter(move |log| LogDigest::life_of(store.log(*log).generation) == life)
 }
 
 /// Writes a listing of the logs in the [buckets](crate::state) `differing`, from the first owner id in `head` on. If
@@ -425,6 +366,7 @@ pub(super) fn write_listing(
     let rest = add_buckets(store, differing, head, &mut logs, writer.room(Kind::StateListing));
     // The ranges of successive listings adjoin, so the receiver can tell whether it has all of them.
     head.end_at(NodeId::from_u64(rest.map_or(u64::MAX, |rest| rest.as_u64() - 1)));
+    logs.retain(|log| store.is_offered(*log));
     let digests: Digests = logs.iter().map(|log| log_digest(store, *log, head.salt())).collect();
     let written = head.write(&digests, writer);
     debug_assert!(written, "room was counted");
@@ -468,13 +410,9 @@ fn add_buckets(
             None => end,
         };
         head.add(bucket);
-        if is_one_prefix((begin, last)) {
-            let mut turn = Turn::default();
-            turn.select(store, (begin, last), head.salt());
-            logs.extend(turn.logs.into_iter().take(room));
-        } else {
-            logs.extend(store.logs_in(begin, last).take(room));
-        }
+        // If the logs of one owner do not fit, its latest ones matter.
+        logs.extend(store.logs_back_from(LogId { owner: last, generation: u32::MAX }, begin).take(room));
+        logs.reverse();
         return last.as_u64().checked_add(1).map(NodeId::from_u64);
     }
     None
@@ -490,17 +428,6 @@ fn log_digest(store: &Store, log: LogSlot, salt: u32) -> LogDigest {
 fn ids_covered(head: &RawStateListing, bucket: usize) -> (NodeId, NodeId) {
     let (first, last) = state_bucket_range(bucket);
     (first.max(head.first()), last.min(head.last()))
-}
-
-/// Whether a listing of these ids may leave logs out. It cannot be divided further, and an owner may have hundreds of
-/// generations with entries.
-fn is_one_prefix((first, last): (NodeId, NodeId)) -> bool {
-    LogDigest::alike(first) == (first, last)
-}
-
-/// Whether a listing may have only a [turn](super::turns) of its last prefix.
-pub(super) fn ends_with_one_prefix(head: &RawStateListing) -> bool {
-    is_one_prefix(ids_covered(head, state_bucket_of(head.last())))
 }
 
 #[cfg(all(test, feature = "sim"))]

@@ -1,7 +1,6 @@
 //! Anti-entropy: compares fingerprints and digests with a peer, and fetches or sends the versions that are missing.
 //!
-//! `sync` decides when to compare, `sync_session` drives a comparison, and `digests` finds the differences,
-//! among the logs that `turns` selects.
+//! `sync` decides when to compare, `sync_session` drives a comparison, and `digests` finds the differences.
 //! `missing_versions` records them, `fetch` requests them, and `serve` answers such requests. This file and
 //! `send_pages` connect these mechanisms, and carry out their results.
 
@@ -14,19 +13,17 @@ mod send_pages;
 pub(crate) mod serve;
 pub(crate) mod sync;
 pub(crate) mod sync_session;
-mod turns;
 
 use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
 use crate::members::Members;
 use crate::members::zones::repair_lottery::RepairKind;
-use crate::state::store::LogId;
 use crate::state::{States, answer, named_log, push_answer, sends_per_entry};
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{
     Header, Kind, RawStateListing, RawStateSums, STATE_BUCKETS, StateBuckets, StateListing, Writer, salted,
 };
-use digests::{ListingResponse, OwnLogs, end_futile_refetch, ends_with_one_prefix, write_listing};
+use digests::{ListingResponse, OwnLogs, write_listing};
 use directions::Directions;
 use sync::{Position, SyncStatus};
 use sync_session::{Action, CATCH_UP_PAUSE_PART, UNKNOWN_RTT_PART, answer_timeout};
@@ -70,9 +67,6 @@ impl States {
             return;
         }
         self.gossip.begin_pulling(cx, sends_per_entry(cx, members));
-        // Only the owner's listing can end a futile refetch, and the two may never compare by themselves.
-        let owner = self.sync.awaited_owner.take().and_then(|id| members.table.find(id));
-        let slot = owner.filter(|owner| members.table.is_other_up(*owner)).unwrap_or(slot);
         if is_ack
             || !self.lottery.draw(now, &mut cx.rng, &members.zones, slot, RepairKind::State)
             || !cx.budgets.repair.spend(now, 1)
@@ -219,9 +213,6 @@ impl States {
     ) {
         let mut head = RawStateListing::new(first, first, cx.rng.next_u32(), cx.params.state_mode, back);
         let rest = write_listing(&self.store, self.sync.selected_buckets(), &mut head, writer);
-        if ends_with_one_prefix(&head) {
-            self.serving.note_turn(head.salt());
-        }
         cx.counters.sent_one(Kind::StateListing);
         // A listing is useless if there is no budget for the pages that follow from it. So keep half of the budget for
         // pages, and leave the remaining buckets to the next comparison.
@@ -241,17 +232,12 @@ impl States {
     ) {
         let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) else { return };
         let (now, head) = (cx.now(), listing.head);
-        let generation = members.table.get(slot).incarnation.generation();
-        end_futile_refetch(&mut self.store, LogId { owner: sender.id, generation }, listing);
         self.on_comparison_with(now, members, sender.id, slot);
         let mut response =
             ListingResponse::new(Directions::between(cx.params.state_mode, head.mode()), &mut self.log_marks);
         let (named, member_for, settle) = (named_log(cx, members), now.since(self.joined_at), members.settle_time());
         OwnLogs { store: &self.store, gaps: &self.gaps, chores: &self.chores, named, now, member_for, settle }
             .compare(listing, &mut response);
-        if response.is_partial {
-            cx.differences.note_partial_comparison(FingerprintKind::State, members.table.peer_at(slot));
-        }
         let is_checked = !head.is_back() && self.peer_check.peer() == Some(slot);
         let is_enough =
             if self.peer_check.handover_peer().is_some() { response.neither_lacks } else { response.lacks_nothing };
@@ -260,10 +246,6 @@ impl States {
         }
         if response.may_show_namesake {
             self.sync.ask_namesake_witness(slot);
-        }
-        let is_all_that_is_left = |owner: &NodeId| response.missing.iter().all(|(want, _)| want.owner == *owner);
-        if let Some(owner) = response.awaited_owner.filter(|owner| *owner != sender.id && is_all_that_is_left(owner)) {
-            self.sync.awaited_owner = Some(owner);
         }
         cx.counters.state_diverged += response.diverged.len() as u64;
         response.diverged.iter().for_each(|owner| self.sync.note_diverged(*owner));

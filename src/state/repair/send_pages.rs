@@ -28,7 +28,6 @@ impl States {
         if let Some(range) = fetch.ranges().filter(|range| is_unwritten(&self.store, members, cx.me.id, range)).last() {
             self.requests.raise_above = Some(range.life);
         }
-        fetch.ranges().for_each(|range| wake_requested(&mut self.store, range.owner, range.life));
         let (times, request) = ((cx.now(), cx.params.gossip_interval / GRAIN_PART), (fetch.nonce(), fetch.datagrams()));
         let has_room = self.serving.on_fetch(times, &self.store, (&sender, slot), request, fetch.ranges());
         cx.counters.budget_held += u64::from(!has_room);
@@ -37,7 +36,6 @@ impl States {
     /// Handles requests for everything after a version.
     pub(crate) fn on_state_wants(&mut self, cx: &mut Context, sender: Sender, wants: &[RawStateWant]) {
         let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) else { return };
-        wants.iter().map(RawStateWant::get).for_each(|want| wake_requested(&mut self.store, want.owner, want.life));
         let has_room = self.serving.on_wants(cx.now(), &self.store, (&sender, slot), wants);
         cx.counters.budget_held += u64::from(!has_room);
     }
@@ -167,14 +165,6 @@ impl States {
             }
         }
         true
-    }
-}
-
-/// Wakes a dormant log that a member requests. That member may have taken the record of a later generation for it, and
-/// can tell them apart once a listing has both.
-fn wake_requested(store: &mut Store, owner: NodeId, generation: u32) {
-    if let Some(log) = store.find_log(owner, generation) {
-        store.wake_log(log);
     }
 }
 

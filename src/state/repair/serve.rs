@@ -9,12 +9,12 @@ use core::net::SocketAddr;
 
 use arrayvec::ArrayVec;
 
-use super::turns::Turn;
+use super::digests::logs_alike;
 use crate::bounded::{EntrySlot, MemberSlot};
 use crate::context::{Context, Message, Outgoing, Receiver, Sender};
 use crate::state::messages::state_fetch::StateRange;
 use crate::state::store::Store;
-use crate::types::{BootId, Instant, Rng, Span};
+use crate::types::{BootId, Instant, Span};
 use crate::wire::{LogDigest, RawSequence, RawStateWant, StatePoint, StateWant};
 
 /// The maximum number of members that are served at once. Further members get no answer, and send their requests to
@@ -79,8 +79,6 @@ pub(in crate::state) struct Serving {
     sent_at: Instant,
     /// The number of datagrams with requested pages that were sent at the instant `sent_at`.
     sent_at_once: u32,
-    /// The salt of the last [turn](super::turns) that this node has listed. Requests by prefix mean the logs of that turn.
-    turn_salt: u32,
 }
 
 /// The point at which a transfer continues.
@@ -111,17 +109,11 @@ impl Serving {
             open_count: 0,
             sent_at: Instant::ZERO,
             sent_at_once: 0,
-            turn_salt: 0,
         }
     }
 
     pub const fn memory_bytes() -> usize {
         TRANSFERS_MAX * size_of::<Transfer>()
-    }
-
-    /// Notes that a listing with this salt may have left out logs of its prefix.
-    pub(super) const fn note_turn(&mut self, salt: u32) {
-        self.turn_salt = salt;
     }
 
     /// Returns the last transfer to a member, whether or not it is finished.
@@ -196,7 +188,7 @@ impl Serving {
             return true;
         }
         let mut transfer = Transfer::new(now, sender, slot, (Some(nonce), datagrams.min(WINDOW_MAX)));
-        ranges.for_each(|range| transfer.add_range(store, range, self.turn_salt));
+        ranges.for_each(|range| transfer.add_range(store, range));
         if let Some(last) = last.filter(|last| last.begin() == transfer.begin()) {
             // The request begins where the last answer ended. If that was in the middle of a long entry, continue after
             // the chunks that were already sent.
@@ -220,7 +212,7 @@ impl Serving {
         };
         for StateWant { owner, life, after } in wants.iter().map(RawStateWant::get) {
             if !transfer.ranges.iter().any(|range| (range.owner, range.life) == (owner, life)) {
-                transfer.add_range(store, StateRange { owner, life, after, upto: RawSequence::MAX }, self.turn_salt);
+                transfer.add_range(store, StateRange { owner, life, after, upto: RawSequence::MAX });
                 transfer.datagrams_left = WANTS_WINDOW;
             }
         }
@@ -320,8 +312,8 @@ impl Transfer {
 
     /// Adds a requested range to the transfer, if any of it is held here. A member that knows a log only from a listing
     /// has only a part of the owner's id and of the generation. So if no log here has exactly this owner and
-    /// generation, adds the logs that match these parts in the [turn](super::turns) for `salt`.
-    fn add_range(&mut self, store: &Store, range: StateRange, salt: u32) {
+    /// generation, adds the logs that match these parts.
+    fn add_range(&mut self, store: &Store, range: StateRange) {
         let ranges = &mut self.ranges;
         if ranges.is_full() {
             return;
@@ -332,15 +324,8 @@ impl Transfer {
             }
             return;
         }
-        let mut turn = Turn::default();
-        turn.select_to_match(store, range.owner, salt);
-        let logs = turn.matching(store, LogDigest::life_of(range.life));
-        let matching = || logs.iter().rev().map(|log| store.log(*log)).filter(|log| log.complete > 0);
-        // They may not all fit into one answer, so each answer begins with another one.
-        let count = matching().count();
-        let draw = || Rng::from_seed(self.requested_at.since(Instant::ZERO).as_nanos()).below(count as u32) as usize;
-        let from = if count > 1 { draw() } else { 0 };
-        for log in matching().skip(from).chain(matching().take(from)).take(ranges.remaining_capacity()) {
+        let matching = logs_alike(store, range.owner, LogDigest::life_of(range.life)).map(|log| store.log(log));
+        for log in matching.filter(|log| log.complete > 0).take(ranges.remaining_capacity()) {
             ranges.push(StateRange { owner: log.owner, life: log.generation, after: 0, upto: RawSequence::MAX });
         }
     }

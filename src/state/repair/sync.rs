@@ -32,8 +32,6 @@ pub(crate) struct SyncStatus {
     /// A peer whose listing may have writes of another process with this node's name. This node has requested these
     /// writes from the peer, to find out whether they exist.
     namesake_witness: Option<MemberSlot>,
-    /// The owner of a log that this node is fetching again in vain. The next comparison is with that member.
-    pub awaited_owner: Option<NodeId>,
     /// The earliest time at which this node begins another comparison.
     next_comparison_at: Instant,
     /// The owner of a log that differed in the last comparison although both sides held it up to the same version.
@@ -65,7 +63,6 @@ impl SyncStatus {
             next_comparison_at: now,
             fruitless: 0,
             namesake_witness: None,
-            awaited_owner: None,
             diverged_owner: None,
             differing_buckets: StateBuckets::default(),
             changed_at: now,

@@ -195,9 +195,9 @@ impl States {
             self.note_damage(cx);
         }
         let record = self.store.log(log);
-        let &Log { owner, generation, partial, .. } = record;
+        let &Log { owner, generation, .. } = record;
         let (floor, upto) = (record.floor.min(record.complete), extent.upto);
-        if upto <= base || !(StateHead { owner, life: generation, base, upto, floor, partial }).write(writer) {
+        if upto <= base || !(StateHead { owner, life: generation, base, upto, floor }).write(writer) {
             return None;
         }
         cx.counters.sent_one(Kind::StatePage);

@@ -5,7 +5,7 @@
 //! receiver fetch the version like any other missing one. If pieces are lost, the receiver keeps its chunks and asks
 //! again.
 
-use super::receive_pages::{PageResult, is_own_present_log, is_plausible_page, wake_for};
+use super::receive_pages::{PageResult, is_own_present_log, is_plausible_page};
 use crate::bounded::{EntrySlot, LogSlot, MemberSlot, boxed_slice};
 use crate::config::Limits;
 use crate::context::{Context, Sender};
@@ -98,7 +98,6 @@ impl States {
             base,
             upto,
             floor: record.floor.min(record.complete).min(upto),
-            partial: record.partial,
         };
         let front = entry.page_front(&head);
         let parts = [&front[..], entry.draft.key, entry.draft.value];
@@ -124,7 +123,6 @@ impl States {
             Ok(log) => log,
             Err(result) => return result,
         };
-        wake_for(sender, &mut self.store, cx, log);
         if !self.gaps.needs_long_page(self.store.log(log), versions) {
             cx.counters.state_known += 1;
             return PageResult::Done;

@@ -56,7 +56,6 @@ fn shows_end(store: &Store, page: &WholePage<'_>, slot: EntrySlot) -> bool {
     // Old data folders have dropped such contributions without raising the floor.
     let is_old = entry.is_shared() && store.log(entry.log()).id().kind() == LogKind::Named;
     (entry.version() <= head.floor || is_old)
-        && !(entry.is_ephemeral() && head.partial)
         && store.key(slot) != HEADER_KEY
         && !store.is_replaced_by(slot, entry.log(), page)
 }

@@ -80,7 +80,7 @@ impl States {
     pub(super) fn handle_omitted_entries(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
         let head = page.head();
         let is_present = head.life == members.table.get(LOCAL_SLOT).incarnation.generation();
-        if !is_present || head.partial || !cx.is_member() {
+        if !is_present || !cx.is_member() {
             return;
         }
         let Some(log) = self.store.find_log(head.owner, head.life) else { return };

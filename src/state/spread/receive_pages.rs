@@ -12,15 +12,15 @@ use super::gossip::schedule_round_within;
 use super::omissions::{ReusedVersions, part_to_apply};
 use super::store_entries::replaced_by;
 use crate::bounded::{LogSlot, MemberSlot};
-use crate::context::{Context, Message, Sender, Timer};
+use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::installed::Installed;
 use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, Stamp, Store};
-use crate::state::{States, answer};
 use crate::types::{Class, NodeId, Span};
-use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, StateWant, WholePage};
+use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, WholePage};
 
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
@@ -118,7 +118,6 @@ impl States {
         self.on_page_from(cx, members, sender.slot);
         let result = match held.map_or_else(|| self.log_for_page(cx, members, id), Ok) {
             Ok(log) => {
-                wake_for(sender, &mut self.store, cx, log);
                 if self.estimates.is_in_doubt() && !self.first_copy.is_restoring() {
                     self.compare_ages(cx, members, (sender, source_of(members, sender).transit), page);
                 }
@@ -170,17 +169,15 @@ impl States {
         let _bookmarked = self.store.go_to_version(log, page.head().base);
         let (whole, page) = (page.head(), &part_to_apply(&self.store, log, page));
         let (now, head, record) = (cx.now(), page.head(), self.store.log(log));
-        if head.upto < whole.upto && !(head.partial && record.owner_is_up) {
+        if head.upto < whole.upto {
             let supplier = sender.slot.unwrap_or(MemberSlot::NONE);
             let _or_next_comparison = self.gaps.add_missing((head.owner, head.life), (head.upto, whole.upto), supplier);
             if self.gaps.find(head.owner, head.life).is_some_and(|index| self.gaps.last_gap(index) <= whole.upto) {
                 self.fetching.note_last_page(sender.slot);
             }
         }
-        // The floor of a page says that missing entries up to this version were removed. But a sender that has dropped
-        // ephemeral entries cannot distinguish them from removed ones, so ignore its floor.
-        let floor = if head.partial || self.store.is_about_to_end(log, head.floor) { 0 } else { head.floor };
-        let (needed, complete, owner_is_up) = (record.needed_after(floor), record.complete, record.owner_is_up);
+        let floor = if self.store.is_about_to_end(log, head.floor) { 0 } else { head.floor };
+        let (needed, complete) = (record.needed_after(floor), record.complete);
         if head.base > needed || self.gaps.find(head.owner, head.life).is_some() {
             return self.apply_page_with_gaps(cx, members, sender, log, page, needed);
         }
@@ -188,16 +185,6 @@ impl States {
         let mut reused_versions = ReusedVersions::new();
         self.apply_removals(cx, log, page, &mut reused_versions);
         let has_later_versions = head.upto > complete;
-        if has_later_versions && head.partial {
-            // The sender may have dropped ephemeral entries. If the owner is up, this node gets everything from members
-            // that have dropped none. Otherwise it records that entries may be missing, and requests the log again if
-            // the owner turns out to be up.
-            if owner_is_up {
-                self.first_copy.note_refusal();
-                return PageResult::Done;
-            }
-            self.store.log_mut(log).partial = true;
-        }
         let stop = if has_later_versions || !reused_versions.is_empty() {
             self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Advances))
         } else {
@@ -225,13 +212,7 @@ impl States {
         needed: u64,
     ) -> PageResult {
         let now = cx.now();
-        let (head, before) = (page.head(), *self.store.log(log));
-        if head.partial && before.owner_is_up {
-            // The sender may have dropped ephemeral entries. So ignore its page: members that have dropped none can
-            // supply everything.
-            self.first_copy.note_refusal();
-            return PageResult::Done;
-        }
+        let head = page.head();
         cx.counters.state_gaps += u64::from(head.base > needed);
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
@@ -245,15 +226,13 @@ impl States {
             self.note_root_change(now, root);
             return stop.unwrap_or(PageResult::Done);
         }
-        self.store.log_mut(log).partial |= head.partial;
         self.apply_removals(cx, log, page, &mut reused_versions);
         let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
         if let (Some(index), None) = (self.gaps.find(head.owner, head.life), stop) {
-            let floor = if head.partial { 0 } else { head.floor };
             if page.len() == 0 {
                 self.fetching.note_empty_page(sender.slot);
             }
-            self.gaps.fill(index, (head.base, head.upto), floor);
+            self.gaps.fill(index, (head.base, head.upto), head.floor);
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
                 self.gaps.note_urgent(index);
             }
@@ -444,15 +423,6 @@ fn is_gone(log: &Log, draft: &Draft<'_>) -> bool {
     draft.version <= log.floor.min(log.complete) && draft.key != HEADER_KEY
 }
 
-/// Wakes a dormant log of which a page has arrived, and sends it back. No listing has shown the sender that it is empty, and
-/// it may be dormant again before the next one.
-pub(super) fn wake_for(sender: Sender, store: &mut Store, cx: &mut Context, log: LogSlot) {
-    if store.wake_log(log) && cx.is_member() && sender.slot.is_some() {
-        let want = StateWant { owner: store.log(log).owner, life: store.log(log).generation, after: 0 };
-        answer(cx, sender, Message::StateReply { want });
-    }
-}
-
 /// Whether an entry of this age has expired, or is a tombstone whose retention time is over.
 pub(in crate::state) fn is_expired(cx: &Context, draft: &Draft<'_>, age: Span) -> bool {
     draft.ttl_ms > 0 && age >= Span::millis(u64::from(draft.ttl_ms))
@@ -484,8 +454,7 @@ pub(super) fn is_plausible_page(
         }
         return is_plausible;
     };
-    let &Log { complete, complete_before_refetch, .. } = store.log(log);
-    let known = complete.max(complete_before_refetch);
+    let known = store.log(log).complete;
     let is_plausible = known == 0 || upto <= known + PLAUSIBLE_AHEAD;
     if !is_plausible {
         cx.note_implausible_version();

@@ -118,7 +118,6 @@ impl Store {
 
     pub fn doom_log(&mut self, log: LogSlot) {
         debug_assert!(!self.hidden.hides_doomed, "all are hidden together");
-        self.wake_log(log);
         self.unlist_log(log);
         self.hidden.doomed_logs.insert(log);
     }

@@ -1,7 +1,7 @@
 //! Records which writes of one generation of an owner this node holds.
 
 use super::entry::Entry;
-use crate::state::encoding::LogId;
+use crate::state::encoding::{LogId, LogKind};
 use crate::types::{Instant, NodeId};
 
 /// A log: all entries that one generation of an owner has written, linked in the order of their versions. An owner
@@ -12,7 +12,7 @@ pub struct Log {
     /// The id of the owner.
     pub owner: NodeId,
     /// The *watermark*: each write up to this version is stored here, or was superseded or removed, or has expired.
-    /// Only ephemeral entries may be missing, if `partial` is set. Some later writes may be stored as well.
+    /// Some later writes may be stored as well.
     pub complete: u64,
     /// The part of the state fingerprint that comes from this log: the sum of the hashes of its [settled](crate::state)
     /// entries and its ghosts. Ephemeral entries are included only while the owner is up.
@@ -21,9 +21,8 @@ pub struct Log {
     pub generation: u32,
     /// Whether the owner is up in this generation. Only then are its ephemeral entries valid.
     pub owner_is_up: bool,
-    /// Whether ephemeral entries may be missing, because they were dropped when the owner had gone. If the owner turns
-    /// out to be up, the whole log is requested again.
-    pub partial: bool,
+    /// Whether this named log has come from an old data folder, and may have had contributions to shared keys.
+    pub is_old: bool,
     /// Whether this process has opened the log, and may write to it.
     pub is_writable: bool,
     /// Whether the slot holds a log.
@@ -51,9 +50,6 @@ pub struct Log {
     /// If the entries to send did not fit into one datagram: the version after which the next datagram continues the
     /// log.
     pub burst_upto: u64,
-    /// While this node fetches the whole log again: the value that `complete` had before. If the owner goes down before
-    /// the log has arrived again, `complete` gets this value back.
-    pub complete_before_refetch: u64,
     /// The time since which the owner has not been up in this generation. If the last entry of the log was removed
     /// later, this can be the time of the removal, so that the log is kept for a while longer.
     pub owner_down_since: Instant,
@@ -75,11 +71,10 @@ impl Log {
         last: 0,
         first_to_gossip: 0,
         owner_is_up: false,
-        partial: false,
+        is_old: false,
         is_writable: false,
         in_use: false,
         first: 0,
-        complete_before_refetch: 0,
         burst: 0,
         burst_upto: 0,
         owner_down_since: Instant::ZERO,
@@ -101,22 +96,10 @@ impl Log {
         if peer_floor > self.floor && self.complete > self.floor { self.floor } else { self.complete }
     }
 
-    /// Marks the whole log as missing, so that it is fetched again. This is needed if this node has dropped ephemeral
-    /// entries because the owner seemed down, and the owner turns out to be up.
-    pub const fn begin_refetch(&mut self) {
-        if self.complete > self.complete_before_refetch {
-            self.complete_before_refetch = self.complete;
-        }
-        (self.complete, self.floor) = (0, 0);
-    }
-
-    /// Stops fetching the whole log again (see [`Log::begin_refetch`]), because the owner is not up any more. If the
-    /// log has not arrived completely, ephemeral entries may be missing again.
-    pub const fn end_refetch(&mut self) {
-        if self.complete_before_refetch > self.complete {
-            (self.complete, self.partial) = (self.complete_before_refetch, true);
-        }
-        self.complete_before_refetch = 0;
+    /// Whether the log has only ephemeral entries. No snapshot has it, and it ends with its generation.
+    #[must_use]
+    pub const fn is_ephemeral(&self) -> bool {
+        matches!(self.id().kind(), LogKind::Named) && !self.is_old
     }
 
     /// Whether the log holds no entries.

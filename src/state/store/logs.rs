@@ -1,16 +1,11 @@
-//! Finds, adds and removes logs. The searches by owner leave out [dormant](super::dormant) logs.
-//!
-//! An owner may have thousands of logs, and no search passes over them. The tree has the logs that are awake in the order of
-//! their ids, and then the dormant ones. The index has a log under its whole id, or under its owner's while that is up.
+//! Finds, adds and removes logs. A tree has them in the order of their ids. The index has a log under its whole id, or under
+//! its owner's while that is up.
 
 use super::log::Log;
 use super::{LogId, LogKind, Store, Used};
 use crate::bounded::LogSlot;
 use crate::types::{Instant, NodeId};
 use crate::wire::state_bucket_of;
-
-/// The position of a log in the tree: whether it is dormant, and its id.
-type Position = (bool, LogId);
 
 /// Returns the hash under which the index has a log whose owner is not up.
 const fn id_hash(id: LogId) -> NodeId {
@@ -50,46 +45,32 @@ impl Store {
 
     /// Like [`Store::logs_between`], but includes drafts and discarded logs.
     pub(super) fn all_logs_in(&self, after: LogId, last: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
-        self.tree_after((false, after)).take_while(move |at| self.log(*at).owner <= last).inspect(|_| self.touch(1))
+        let logs = self.logs_by_id.iter_from(move |at| self.log(at).id() <= after);
+        logs.take_while(move |at| self.log(*at).owner <= last).inspect(|_| self.touch(1))
     }
 
     /// Returns the slots of the logs from the id `last` back to the owner `first`.
     pub fn logs_back_from(&self, last: LogId, first: NodeId) -> impl Iterator<Item = LogSlot> + '_ {
-        let logs = self.logs_by_id.iter_back(move |at| self.position(at) <= (false, last));
+        let logs = self.logs_by_id.iter_back(move |at| self.log(at).id() <= last);
         let logs = logs.take_while(move |at| self.log(*at).owner >= first).inspect(|_| self.touch(1));
         logs.filter(|at| !self.is_hidden(*at))
     }
 
-    /// Returns the slots of the logs with a higher id than `after`, including dormant ones, in the order of their ids.
+    /// Returns the slots of the logs with a higher id than `after`, in the order of their ids.
     pub fn logs_after(&self, after: LogId) -> impl Iterator<Item = LogSlot> + '_ {
-        let [mut awake, mut dormant] = [false, true].map(|is_dormant| self.tree_after((is_dormant, after)).peekable());
-        let merged = core::iter::from_fn(move || {
-            let is_next = |at: &LogSlot| awake.peek().is_none_or(|other| self.log(*at).id() < self.log(*other).id());
-            dormant.next_if(is_next).or_else(|| awake.next())
-        });
-        merged.inspect(|_| self.touch(1)).filter(|at| !self.is_hidden(*at))
+        self.logs_between(after, NodeId::from_u64(u64::MAX))
     }
 
-    /// Returns the logs that follow a position in the same half of the tree.
-    fn tree_after(&self, after: Position) -> impl Iterator<Item = LogSlot> + '_ {
-        let logs = self.logs_by_id.iter_from(move |at| self.position(at) <= after);
-        logs.take_while(move |at| self.dormant.contains(*at) == after.0)
-    }
-
-    fn position(&self, at: LogSlot) -> Position {
-        (self.dormant.contains(at), self.log(at).id())
-    }
-
-    /// Adds a log to the tree, and unless it is dormant to the count of its bucket.
+    /// Adds a log to the tree, and to the count of its bucket.
     pub(super) fn link_log(&mut self, at: LogSlot) {
-        let (logs, dormant, position) = (&self.records.logs, &self.dormant, self.position(at));
-        self.logs_by_id.insert(at, |other| (dormant.contains(other), logs[other.index()].id()) < position);
-        self.bucket_logs[state_bucket_of(self.records.owner(at))] += u32::from(!self.dormant.contains(at));
+        let (logs, id) = (&self.records.logs, self.log(at).id());
+        self.logs_by_id.insert(at, |other| logs[other.index()].id() < id);
+        self.bucket_logs[state_bucket_of(id.owner)] += 1;
     }
 
     pub(super) fn unlink_log(&mut self, at: LogSlot) {
         self.logs_by_id.remove(at);
-        self.bucket_logs[state_bucket_of(self.records.owner(at))] -= u32::from(!self.dormant.contains(at));
+        self.bucket_logs[state_bucket_of(self.records.owner(at))] -= 1;
     }
 
     /// Takes a log out of all lists of logs, unless its doom has done so. The index keeps it.
@@ -162,7 +143,6 @@ impl Store {
         self.track_release(at);
         self.unindex_log(at);
         self.unlist_log(at);
-        self.dormant.remove(at);
         self.arriving.take_if(|(log, _)| *log == at);
         self.archived_as[at.index()] = 0;
         self.hidden.forget_log(at);
@@ -192,15 +172,14 @@ impl Store {
 
     /// Returns the highest generation among the logs of an owner.
     pub fn last_generation_of(&self, owner: NodeId) -> Option<u32> {
-        let end = LogId { owner, generation: u32::MAX };
-        let lasts = [false, true].map(|half| self.logs_by_id.last_before(|at| self.position(at) <= (half, end)));
-        let lasts = lasts.into_iter().flatten().map(|at| self.log(at));
-        lasts.filter(|last| last.owner == owner).map(|last| last.generation).max()
+        self.logs_back_from(LogId { owner, generation: u32::MAX }, owner).next().map(|at| self.log(at).generation)
     }
 
-    /// Returns the logs of the same owner with later generations.
-    pub fn later_logs(&self, log: LogSlot) -> impl Iterator<Item = LogSlot> + '_ {
-        self.logs_between(self.log(log).id(), self.log(log).owner)
+    /// Whether comparisons show a log to peers. An ephemeral one that has ended would come back to those that have released it.
+    /// But an owner has to learn of a generation above its own, whose entries would hide its attributes.
+    pub fn is_offered(&self, at: LogSlot) -> bool {
+        let log = self.log(at);
+        !log.is_ephemeral() || self.up_log_of(log.owner).is_some_and(|up| self.log(up).generation <= log.generation)
     }
 
     /// Whether no log has the same owner id, unless it is doomed. Two such logs would replace each other's entries under

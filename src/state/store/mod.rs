@@ -1,5 +1,5 @@
 //! Stores the keys and values of all members. `slots` inserts and removes entries.
-//! `logs` and `dormant` manage the logs, `order` links the entries of a log, `siblings`,
+//! `logs` manages the logs, `order` links the entries of a log, `siblings`,
 //! `overwritten`, `aside`, `names`, `mentions` and `times` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
 //! records changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
 //! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
@@ -17,7 +17,6 @@ mod aside;
 mod born;
 mod changed;
 mod cursors;
-mod dormant;
 mod entry;
 mod hidden;
 mod key_walk;
@@ -166,7 +165,6 @@ pub struct Store {
     /// The last number that was given to a log that had been archived before, and was written again.
     pub archived_again: u64,
     hidden: Hidden,
-    dormant: SlotSet<LogSlot>,
     /// The first entry of each list that [is marked as unset](unset_marks).
     unset: SlotSet<EntrySlot>,
     /// Finds the slots of [`logs`] by their ids.
@@ -179,7 +177,7 @@ pub struct Store {
     settling_count: u32,
     /// The maximum number of entries, without superseded ones.
     entries_max: u32,
-    /// The number of logs in each [bucket](crate::state), without the [`dormant`] ones.
+    /// The number of logs in each [bucket](crate::state).
     bucket_logs: Box<[u32]>,
     /// The changes that snapshots need to know. `None` if the node keeps no snapshots.
     pub tracker: Option<Box<tracking::Tracker>>,
@@ -219,7 +217,6 @@ impl Store {
             times: Forest::new(slots),
             signposts: Tree::new(order::signposts_for(slots)),
             used_logs: SlotSet::new(logs),
-            dormant: SlotSet::new(logs),
             logs_by_id: Tree::new(logs),
             logs_by_writer: Tree::new(logs),
             archived_as: Vec::with_capacity(logs),
@@ -274,7 +271,7 @@ impl Store {
             + Names::memory_bytes(limits)
             + Forest::memory_bytes(slots)
             + Tree::memory_bytes(order::signposts_for(slots))
-            + 3 * SlotSet::memory_bytes(logs)
+            + 2 * SlotSet::memory_bytes(logs)
             + 2 * Tree::memory_bytes(logs)
             + Hidden::memory_bytes(slots, logs)
             + Index::dense_memory_bytes(logs)

@@ -51,7 +51,8 @@ impl Store {
     /// key and a value that are no longer needed. They are overwritten if the new ones have the same length, and
     /// removed otherwise.
     fn store(&mut self, log: LogSlot, draft: &Draft<'_>, born: Born, old_text: Option<u32>) -> EntrySlot {
-        self.wake_log(log);
+        let record = &mut self.records.logs[log.index()];
+        record.is_old |= draft.nature.durable && record.is_ephemeral();
         let slot = self.take_slot();
         let Records { entries, arena, .. } = &mut self.records;
         let ttl = draft.ttl_ms.to_le_bytes();

@@ -74,7 +74,6 @@ impl Store {
     /// Sets whether the owner of a log is up, in the generation that wrote the log. Only then do its ephemeral entries
     /// count in the state fingerprint.
     pub fn set_owner_up(&mut self, log: LogSlot, is_up: bool) {
-        self.wake_log(log);
         self.unindex_log(log);
         let record = &mut self.records.logs[log.index()];
         let before = record.sum();

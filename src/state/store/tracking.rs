@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use super::siblings::{unset_hash, writer_hash};
-use super::{LogCursor, LogKind, Stamp, Store};
+use super::{LogCursor, Stamp, Store};
 use crate::bounded::{EntrySlot, LogSlot, SetQueue, clear_words};
 use crate::config::Limits;
 use crate::types::NodeId;
@@ -30,16 +30,10 @@ pub struct CopiedLog {
     pub complete: u64,
     /// The version up to which the snapshot says that the log's tombstones may have been forgotten.
     pub floor: u64,
-    /// Whether the copy is marked as lacking ephemeral entries.
-    pub partial: bool,
-    /// Whether an ephemeral entry was left out.
-    pub has_skipped: bool,
     /// Whether the copy has a page of the log.
     pub has_page: bool,
     /// Whether the copy has an entry after a gap. Filling the gap changes the copy, even if it adds no durable entry.
     pub has_gap: bool,
-    /// Whether a durable entry was stored or removed since the copy last began to visit the log.
-    pub has_changed: bool,
 }
 
 /// The changes of the store, and the progress of its copy.
@@ -144,13 +138,8 @@ impl Store {
         let unvisited = tracker.unvisited.and_then(|from| self.used_logs.first_from(from));
         tracker.unvisited = unvisited.map(LogSlot::next);
         let Some(slot) = unvisited.or_else(|| tracker.touched.pop()) else { return false };
-        let (log, copied) = (&self.records.logs[slot.index()], tracker.log(slot));
-        let has_changed = core::mem::take(&mut copied.has_changed) || copied.has_gap || !copied.has_page;
-        let has_same_marks = log.floor <= copied.floor && (copied.partial || !log.partial);
-        // Otherwise every member that changes an ephemeral attribute would add a page to each addition.
-        let has_only_ephemeral_news =
-            !has_changed && has_same_marks && log.id().kind() == LogKind::Named && log.complete >= copied.complete;
-        (tracker.current, tracker.after_gap) = ((!has_only_ephemeral_news).then_some(slot), None);
+        let is_stored = !self.records.logs[slot.index()].is_ephemeral() || tracker.log(slot).has_page;
+        (tracker.current, tracker.after_gap) = (is_stored.then_some(slot), None);
         true
     }
 
@@ -217,7 +206,6 @@ impl Store {
         tracker.changes += 1;
         if tracker.is_copying {
             tracker.touched.push(entry.log());
-            tracker.log(entry.log()).has_changed = true;
             // The snapshot already claims to be complete up to this version, so a further page cannot add the entry.
             tracker.is_spoiled |= entry.version() <= tracker.log(entry.log()).complete;
         }
@@ -235,7 +223,6 @@ impl Store {
         let write = Stamp { owner: log.owner, life: log.generation, version: entry.version() };
         let key = self.records.content(slot).1;
         let key_hash = if entry.is_shared() { shared_hash(key) } else { key_hash(log.owner, key) };
-        tracker.log(entry.log()).has_changed = true;
         tracker.note_removal(Removal { write, key_hash });
     }
 

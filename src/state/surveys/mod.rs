@@ -15,10 +15,10 @@ use crate::state::keys::write::check_phase;
 use crate::state::messages::survey_of_logs::{LOGS_MAX, Logs, RawLogsSurveyed, Status};
 use crate::state::reader::Reader;
 use crate::state::shared::writer_logs::{RECENT_LOGS, WriterLogs};
-use crate::state::store::{EntryStage, Stamp, Store};
+use crate::state::store::{EntryStage, LogId, LogKind, Stamp, Store};
 use crate::state::{States, answer};
 use crate::types::{NodeId, Phase, Refusal};
-use crate::wire::{Kind, Progress, RawSurvey, RawSurveyed, StateWant, Writer};
+use crate::wire::{Kind, Progress, RawSequence, RawSurvey, RawSurveyed, StateWant, Writer};
 use pages::Archived;
 use survey::{Coverage, Inability, Next, Reply, Survey, as_confirmed};
 
@@ -89,7 +89,7 @@ impl States {
         if !cx.is_member() {
             return self.end_survey(cx);
         }
-        if holds_all(self.reader(), self.survey.logs()) {
+        if holds_all(self.reader(), members, self.survey.logs()) {
             self.survey.store_own_copy(|| Some(self.kept.as_mut()?.request_entries(self.store.durable_changes())));
         }
         self.survey.begin_round(cx.now(), members.table.end());
@@ -97,8 +97,8 @@ impl States {
     }
 
     /// Returns the status with which this node would answer its own survey.
-    fn own_status(&self) -> Status {
-        self.survey.own_status(holds_all(self.reader(), self.survey.logs()), self.kept.as_deref())
+    fn own_status(&self, members: &Members) -> Status {
+        self.survey.own_status(holds_all(self.reader(), members, self.survey.logs()), self.kept.as_deref())
     }
 
     pub(crate) fn write_survey(&mut self, cx: &mut Context, nonce: u32, writer: &mut Writer<'_>) {
@@ -108,9 +108,12 @@ impl States {
     }
 
     /// Answers the survey of another member.
-    pub(crate) fn on_survey_request(&mut self, cx: &mut Context, sender: Sender, raw: &RawSurvey) {
+    pub(crate) fn on_survey_request(&mut self, cx: &mut Context, members: &Members, sender: Sender, raw: &RawSurvey) {
         if sender.slot.is_some() && cx.phase() == Phase::Joined {
-            let complete = self.reader().watermark(NodeId::from_u64(raw.owner.get()), raw.life.get());
+            let complete = self.reader().confirmed_upto(
+                members,
+                LogId { owner: NodeId::from_u64(raw.owner.get()), generation: raw.life.get() },
+            );
             answer(cx, sender, Message::Surveyed { nonce: raw.nonce.get(), complete });
         }
     }
@@ -132,8 +135,8 @@ impl States {
     pub(crate) fn own_progress(&self, members: &Members, rumors: u64) -> Progress {
         let progress = Progress { complete: 0, membership: members.fingerprint.root(), rumors, state: self.root() };
         let Some(write) = self.survey.logs().first() else { return progress };
-        let complete = self.reader().watermark(write.owner, write.life);
-        as_confirmed(Progress { complete, ..progress }, write.version, self.own_status())
+        let complete = self.reader().confirmed_upto(members, write.log());
+        as_confirmed(Progress { complete, ..progress }, write.version, self.own_status(members))
     }
 
     /// Takes the answer of a member to this node's survey, or to its check of that member.
@@ -165,7 +168,7 @@ impl States {
         members: &'a Members,
         slots: Range<u32>,
     ) -> impl Iterator<Item = (NodeId, Inability)> + 'a {
-        let own = match self.own_status() {
+        let own = match self.own_status(members) {
             Status::NoFolder => Some((cx.me.id, Inability::NoFolder)),
             Status::DiskFails => Some((cx.me.id, Inability::DiskFails)),
             Status::Lacks | Status::Confirmed | Status::Storing => None,
@@ -178,7 +181,7 @@ impl States {
 
     /// Returns the progress of the last survey. Only the members in these slots count as holders, of at least `size`.
     pub(crate) fn coverage(&self, cx: &Context, members: &Members, slots: Range<u32>, size: u32) -> Option<Coverage> {
-        let own = if slots.contains(&LOCAL_SLOT.number()) { self.own_status() } else { Status::Lacks };
+        let own = if slots.contains(&LOCAL_SLOT.number()) { self.own_status(members) } else { Status::Lacks };
         let of = members.reachable_count().saturating_add(members.missing.missed_while_alone()).max(size);
         let coverage = self.survey.coverage(own, surveyed_slots(members, slots), of, members.timing.settle)?;
         // A node that has left runs no timer that could end the survey.
@@ -219,9 +222,19 @@ fn logs_to_survey(
     (logs, is_own)
 }
 
+impl Reader<'_> {
+    /// Returns the version up to which this node confirms the writes of a log. Those of a generation that has ended are of no
+    /// use any more, and their log is released.
+    pub(in crate::state) fn confirmed_upto(self, members: &Members, log: LogId) -> u64 {
+        let is_later = |owner| members.table.get(owner).incarnation.generation() > log.generation;
+        let has_ended = log.kind() == LogKind::Named && members.table.find(log.owner).is_some_and(is_later);
+        if has_ended { RawSequence::MAX } else { self.watermark(log.owner, log.generation) }
+    }
+}
+
 /// Whether this node holds all these writes.
-fn holds_all(keys: Reader<'_>, writes: &[Stamp]) -> bool {
-    writes.iter().all(|last| keys.watermark(last.owner, last.life) >= last.version)
+fn holds_all(keys: Reader<'_>, members: &Members, writes: &[Stamp]) -> bool {
+    writes.iter().all(|last| keys.confirmed_upto(members, last.log()) >= last.version)
 }
 
 /// Counts a late answer, or sends a page to a member that reports too low a version although the write has

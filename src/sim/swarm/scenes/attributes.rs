@@ -36,7 +36,6 @@ impl Scenes<'_> {
     }
 
     /// Lets an owner remove a durable attribute and change a tag many times, while a member is cut off and after it is back.
-    /// The log with the attribute is dormant by then.
     pub fn many_generations(mut self, end: Span) -> Vec<(Span, Step)> {
         let (owner, reader) = (self.member(), self.member());
         self.at = end;

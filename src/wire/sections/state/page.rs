@@ -24,9 +24,6 @@
 //! A page holds *all* entries that its sender has of this generation (`life`) with a version above `base` and up to
 //! `upto`. The sender has missed no write up to `upto`. A version that is not in the page was superseded, has expired,
 //! or was removed. The sender has forgotten old tombstones, but none with a version above `floor`.
-//!
-//! The flag PARTIAL (1) says that the sender has dropped ephemeral entries, because it considered the owner gone. A missing
-//! ephemeral entry then proves nothing.
 
 use core::mem::{offset_of, size_of};
 
@@ -48,10 +45,6 @@ const WIDE: u8 = 1 << 7;
 
 /// The offset of the field `checks` in a page, in bytes. The field is the sum of the hashes of all entries.
 const CHECKS_AT: usize = 32;
-
-/// The flag of a page whose sender has dropped ephemeral entries, which are valid only while their owner is up.
-const PARTIAL: u16 = 1;
-/// The flag of a page whose sender is the owner and has lost an entry to a memory error.
 
 /// The fixed part at the beginning of a page.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,8 +82,6 @@ pub struct StateHead {
     /// The highest version of a tombstone (the entry of a removed key) that the sender has forgotten. It still has all
     /// tombstones with higher versions.
     pub floor: u64,
-    /// Whether the page may lack ephemeral entries, because the sender dropped them when the owner seemed gone.
-    pub partial: bool,
 }
 
 impl StateHead {
@@ -112,7 +103,7 @@ impl StateHead {
             base: RawSequence::new(self.base),
             upto: RawSequence::new(self.upto),
             floor: RawSequence::new(self.floor),
-            flags: (if self.partial { PARTIAL } else { 0 }).into(),
+            flags: 0.into(),
             // An empty page has the sum 0. Each entry adds its own hash.
             checks: 0.into(),
         }
@@ -261,7 +252,6 @@ impl<'a> StatePage<'a> {
             base: self.head.base.get(),
             upto: self.head.upto.get(),
             floor: self.head.floor.get(),
-            partial: self.head.flags.get() & PARTIAL != 0,
         }
     }
 
@@ -325,7 +315,7 @@ impl<'a> Body<'a> for StatePage<'a> {
                 Some(_) | None => return false,
             }
         }
-        self.head.flags.get() & !PARTIAL == 0
+        self.head.flags.get() == 0
             && head.life > 0
             && head.base < head.upto
             && rest.is_empty()
