@@ -109,7 +109,6 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
         | Refusal::NotReady
         | Refusal::BehindFold
         | Refusal::RumorsWait { .. }
-        | Refusal::TooManyOrigins { .. }
         | Refusal::TooManyTopics { .. }
         | Refusal::StateFull { .. }
         | Refusal::OtherRule { .. }

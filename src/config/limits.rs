@@ -8,8 +8,8 @@ const SUSPECTS_MAX: u32 = 65_535;
 /// The highest permitted [`Limits::profile_bytes`]. A profile with texts of this length fits into one datagram of the
 /// member list, even with the smallest permitted `max_datagram`.
 pub(crate) const PROFILE_BYTES_MAX: u32 = 1_000;
-/// The default of [`Limits::origins`]. It does not grow with the cluster, because usually only few members publish.
-const ORIGINS: u32 = 256;
+/// The highest default of [`Limits::origins`].
+const ORIGINS: u32 = 1_024;
 const ORIGINS_MAX: u32 = 1 << 16;
 /// The default of [`Limits::state_keys`].
 const STATE_KEYS: u32 = 4_096;
@@ -72,14 +72,18 @@ pub struct Limits {
     /// The maximum number of members whose address and incarnation this node remembers after they were removed from the
     /// member table. Default: 64. Beyond this limit, the oldest entry is dropped.
     pub book: u32,
-    /// The maximum number of rumor origins: members that publish, with one entry for each instance (each run of a
-    /// member's process). Default: 256, or the number of members if that is lower. Beyond this limit, the rumors of a
-    /// new origin are refused, counted and reported. An entry becomes free when the origin is no longer a member and
-    /// has been silent for twice [`rumor_retention`](crate::Config::rumor_retention).
+    /// The maximum number of other origins whose rumors this node retains at the same time. An origin is one process that
+    /// publishes. Default: 1,024, or the number of members if that is lower. Beyond this limit, the oldest rumors are
+    /// dropped as for [`Limits::rumors`], so further members can still publish.
+    ///
+    /// Of further origins, the node keeps only the number of the last rumor, so that a member that was away learns what it
+    /// has lost. It has room for 256 of them, and for one more for each of [`members`](Self::members): at least one
+    /// for each origin, and at most 256.
     pub origins: u32,
     /// The number of sequence numbers that this node tracks for each origin (a member that publishes rumors), from the
     /// first missing rumor on: a multiple of 64. Default: 4,096. If the origin publishes more rumors than this before
-    /// the missing one arrives, the missing one is reported as lost.
+    /// the missing one arrives, the missing one is reported as lost. A sixteenth of [`origins`](Self::origins), and at
+    /// least 64 of them, can use more than 64 of these numbers at the same time. The others fetch such rumors later.
     pub rumor_window: u32,
     /// The maximum number of retained rumors, of all origins together. Default: 4,096. Beyond this limit, the oldest
     /// rumor is dropped. But if this node still has to send that rumor to more members, it refuses to publish a new

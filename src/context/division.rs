@@ -52,10 +52,7 @@ impl Division {
         !self.only_rumors
             || matches!(
                 event,
-                Event::Rumor(_)
-                    | Event::RumorsLost { .. }
-                    | Event::TableFilling { capacity: Capacity::Origins, .. }
-                    | Event::TableFull { capacity: Capacity::Origins, .. }
+                Event::Rumor(_) | Event::RumorsLost { .. } | Event::TableFull { capacity: Capacity::Origins, .. }
             )
     }
 

@@ -206,10 +206,11 @@ counters! {
     rumors_too_long,
     /// Rumors and digests dropped because their sequence numbers were implausibly far ahead.
     rumors_implausible,
-    /// How often a new origin (a node that publishes rumors) was refused because the table of origins was full.
+    /// How often a new origin (a node that publishes rumors) had to wait for room in the table of origins. Its rumors
+    /// are fetched later, or reported as lost.
     origins_refused,
-    /// Origins (nodes that have published rumors) forgotten because they are no longer members and none of their rumors
-    /// is retained.
+    /// Origins (nodes that have published rumors) of which only the last sequence number is kept, because they have gone
+    /// or others need their room.
     origins_forgotten,
     /// How often this node asked a peer for a summary of all rumors that the peer has, because this node had just
     /// joined or the fingerprints of their rumors differed.

@@ -65,7 +65,7 @@ use suspicion::pauses::Pauses;
 use suspicion::records::Suspicions;
 use sweeps::Sweeps;
 use table::missing::MissingMembers;
-use table::{Changes, Fingerprint, ForgottenMembers, PastInstances, Roster, Table};
+use table::{Changes, Fingerprint, ForgottenMembers, Roster, Table};
 use updates::apply::ClusterTiming;
 use updates::eager_push::{PendingPush, PushGraph};
 use updates::fast_push::FastPush;
@@ -130,7 +130,6 @@ pub(crate) struct Members {
     pub forgotten: ForgottenMembers,
     /// The schedule of hellos to members that have just died or left.
     greetings: Greetings,
-    pub past_instances: PastInstances,
     pub zones: Zones,
     pub sweeps: Sweeps,
     /// Encrypts and decrypts datagrams; `None` if the parameters have no keys.
@@ -163,7 +162,6 @@ impl Members {
             absences: Absences::new(limits),
             missing: MissingMembers::new(),
             greetings: Greetings::default(),
-            past_instances: PastInstances::default(),
             join: Joining::new(params, secret, now),
             unopened: Unopened::default(),
             reachability: ReachabilityChecks::new(now),

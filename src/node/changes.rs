@@ -42,7 +42,7 @@ impl Node {
             match change {
                 MembershipChange::Up { slot, was_up } => {
                     let Some(id) = self.members.table.at(slot).map(|member| member.id) else { continue };
-                    self.rumors.origin_up_or_down(&mut self.cx, id);
+                    self.rumors.origin_up_or_down(&mut self.cx, &self.members, id);
                     let generation = self.members.table.get(slot).incarnation.generation();
                     self.states.emit_owner_changed(&mut self.cx, id, Some(generation));
                     self.states.on_owner_up(&mut self.cx, &self.members, slot);
@@ -54,13 +54,13 @@ impl Node {
                     }
                 }
                 MembershipChange::Down(id) => {
-                    self.rumors.origin_up_or_down(&mut self.cx, id);
+                    self.rumors.origin_up_or_down(&mut self.cx, &self.members, id);
                     self.states.emit_owner_changed(&mut self.cx, id, None);
                     self.states.on_owner_down(&mut self.cx, id);
                     self.states.on_member_change(&mut self.cx, &self.members);
                 }
                 MembershipChange::Forgotten(id, _) => {
-                    self.rumors.origin_up_or_down(&mut self.cx, id);
+                    self.rumors.origin_up_or_down(&mut self.cx, &self.members, id);
                     self.states.emit_owner_changed(&mut self.cx, id, None);
                     self.states.on_owner_forgotten(&mut self.cx, id);
                     self.states.on_member_change(&mut self.cx, &self.members);
@@ -85,7 +85,7 @@ impl Node {
             MembershipChange::Down(id) | MembershipChange::Forgotten(id, _) => Some(id),
             MembershipChange::Raised(_) | MembershipChange::Replaced(..) => None,
         };
-        id.into_iter().for_each(|id| self.rumors.origin_up_or_down(&mut self.cx, id));
+        id.into_iter().for_each(|id| self.rumors.origin_up_or_down(&mut self.cx, &self.members, id));
     }
 
     /// Carries out the membership changes that the replicated state has requested, such as the end of joining.

@@ -105,7 +105,7 @@ extensions! {
     /// Asks how many rumors an origin had published when the sender joined.
     RumorStartRequest(&'a rumor_start::RawRumorStartRequest) = (rumor_start::REQUEST_CODE, "rumor_start_request")
         => node.rumors.on_start_request(&mut node.cx, sender, body),
-        rumor_start::StartRequest => node.rumors.write_start_request(&mut node.cx, &node.members, &content, writer);
+        rumor_start::StartRequest => node.rumors.write_start_request(&node.cx, &node.members, &content, writer);
     /// The sequence number up to which an origin's rumors were published before the receiver joined.
     RumorStart(&'a rumor_start::RawRumorStart) = (rumor_start::ANSWER_CODE, "rumor_start")
         => node.rumors.on_start_answer(&mut node.cx, &node.members, sender, body),
@@ -113,7 +113,11 @@ extensions! {
     /// The last rumors of origins that have died, left or restarted.
     RumorEnds(&'a [rumor_ends::RawRumorEnd]) = (rumor_ends::CODE, "rumor_ends")
         => node.rumors.on_ends(&mut node.cx, &node.members, sender, body),
-        rumor_ends::NextEnds => node.rumors.write_ends(&node.cx, writer);
+        rumor_ends::Ends => node.rumors.write_ends(&node.cx, &content, writer);
+    /// Requests the next page of those last rumors.
+    RumorEndsRequest(&'a rumor_ends::RawEndsRequest) = (rumor_ends::REQUEST_CODE, "rumor_ends_request")
+        => node.rumors.on_ends_request(&mut node.cx, &node.members, sender, body),
+        rumor_ends::RawEndsRequest => write_record(writer, code, content);
     /// Asks whether the receiver holds the writes of several owners, or has them on disk.
     SurveyOfLogs(survey_of_logs::SurveyOfLogs<'a>) = (survey_of_logs::QUESTION_CODE, "survey_of_logs")
         => node.states.on_survey_of_logs(&mut node.cx, &node.members, sender, &body),
@@ -181,7 +185,7 @@ impl ExtensionKind {
 
     /// Whether event loops that handle only rumors process sections of this kind.
     const fn is_about_rumors(self) -> bool {
-        matches!(self, Self::RumorStartRequest | Self::RumorStart | Self::RumorEnds)
+        matches!(self, Self::RumorStartRequest | Self::RumorStart | Self::RumorEnds | Self::RumorEndsRequest)
     }
 
     /// Returns the kind with this code.

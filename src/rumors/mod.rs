@@ -9,6 +9,8 @@
 //! - A missing rumor is *given up* when the node stops requesting it. It is then never delivered.
 //! - The *watermark* of an origin is the sequence number up to which all rumors have arrived or were given up.
 //! - A *digest* shows which rumors of one origin a node has received, and which of them it can still supply.
+//! - A *mark* is the last sequence number of an origin that has left the table. It is an *end* once the origin has gone
+//!   and its rumors have expired.
 //! - A *stream* is an origin that publishes steadily. Its rumors travel along a tree.
 //! - An origin is *settled* once no new rumor of it has arrived for one spreading time (`Members::settle_time`).
 //! - The *fingerprint* (`root`) is the sum of the hashes of all settled origins. Each header carries a part of it.
@@ -27,6 +29,7 @@ mod receive;
 mod repair;
 mod spread;
 mod store;
+pub(crate) mod stored;
 
 pub use delivery::subscriptions::Order;
 pub use publish::Publication;
@@ -40,7 +43,7 @@ use crate::types::{Class, Instant, RumorId, Span};
 use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
 use delivery::releases::Releases;
 use delivery::subscriptions::Subscriptions;
-use origins::{ForgottenOrigins, FreshOrigins, Origins};
+use origins::{FreshOrigins, Marks, Origins};
 use publish::own_history::OwnHistory;
 use publish::unsent::Confirmed;
 use repair::before_join::BeforeJoin;
@@ -58,6 +61,8 @@ const PUSH_QUEUE_MAX: usize = 4_096;
 /// The capacity of the FIFO of origins whose new rumors are still spreading. Further origins wait in the heap
 /// `Rumors::next_checks`.
 const SETTLING_MAX: usize = 256;
+/// The least number of origins that can use their whole receive window at the same time.
+const WIDE_BITMAPS_MIN: u32 = 64;
 /// The most rumors that one step of a long job looks at, such as the eviction of all expired ones.
 const RUMORS_PER_STEP: usize = 512;
 /// The pause between two such steps.
@@ -97,11 +102,8 @@ pub(crate) struct Rumors {
     walks: Walks,
     pub subscriptions: Subscriptions,
     pub origins: Origins,
-    forgotten: ForgottenOrigins,
+    pub marks: Marks,
     end_rounds: EndRounds,
-    /// The last time at which a rumor of any origin was passed over without being stored. That rumor was published
-    /// before this time, but possibly after the `last_published` of its origin.
-    skipped_at: Instant,
     /// The time before which no further expired rumors are evicted.
     evicts_from: Instant,
     before_join: BeforeJoin,
@@ -142,14 +144,13 @@ pub(crate) struct RumorBudgets {
 impl Rumors {
     pub(crate) fn new(params: &Params, now: Instant) -> Self {
         let limits = &params.limits;
-        let (origins, rumors) = (limits.origins as usize, limits.rumors as usize);
+        let (origins, rumors) = (origin_slots(limits), limits.rumors as usize);
         Self {
             subscriptions: Subscriptions::new(limits.topics as usize),
-            origins: Origins::new(origins, limits.rumor_window as usize),
-            forgotten: ForgottenOrigins::new(origins),
+            origins: Origins::new(origins, wide_bitmaps(limits), limits.rumor_window as usize),
+            marks: Marks::new(Marks::capacity(limits)),
             end_rounds: EndRounds::default(),
             releases: Releases::new(rumors, origins),
-            skipped_at: Instant::EARLIEST,
             evicts_from: Instant::EARLIEST,
             before_join: BeforeJoin::new(origins),
             store: RumorStore::new(rumors, limits.rumor_bytes as usize),
@@ -184,10 +185,10 @@ impl Rumors {
     }
 
     pub(crate) const fn memory_bytes(limits: &Limits) -> usize {
-        let (origins, rumors) = (limits.origins as usize, limits.rumors as usize);
+        let (origins, rumors) = (origin_slots(limits), limits.rumors as usize);
         Subscriptions::memory_bytes(limits.topics as usize)
-            + Origins::memory_bytes(origins, limits.rumor_window as usize)
-            + ForgottenOrigins::memory_bytes(origins)
+            + Origins::memory_bytes(origins, wide_bitmaps(limits), limits.rumor_window as usize)
+            + Marks::memory_bytes(Marks::capacity(limits))
             + BeforeJoin::memory_bytes(origins)
             + RumorStore::memory_bytes(rumors, limits.rumor_bytes as usize)
             + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(rumors, RUMORS_IN_A_BURST)
@@ -204,12 +205,12 @@ impl Rumors {
     /// Returns the fingerprint for the header of each datagram. It is equal at two nodes that have received the same
     /// rumors, except for a while after the last change.
     pub(crate) const fn root(&self) -> u64 {
-        self.root.wrapping_add(self.root_of_others)
+        self.root_of_part().wrapping_add(self.root_of_others)
     }
 
     /// Returns this event loop's part of the fingerprint.
     pub(crate) const fn root_of_part(&self) -> u64 {
-        self.root
+        self.root.wrapping_add(self.marks.sum())
     }
 
     /// Sets the part of the fingerprint that the other event loops of this node contribute.
@@ -218,4 +219,15 @@ impl Rumors {
             (self.root_of_others, self.root_changed_at) = (root, now);
         }
     }
+}
+
+/// Returns the size of the table of origins. The node itself has a slot beyond the limit.
+const fn origin_slots(limits: &Limits) -> usize {
+    limits.origins as usize + 1
+}
+
+/// Returns the number of origins that can have a rumor more than 64 numbers after a missing one at the same time.
+const fn wide_bitmaps(limits: &Limits) -> usize {
+    let wanted = if limits.origins / 16 > WIDE_BITMAPS_MIN { limits.origins / 16 } else { WIDE_BITMAPS_MIN };
+    (if limits.origins < wanted { limits.origins } else { wanted }) as usize
 }

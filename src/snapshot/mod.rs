@@ -55,6 +55,8 @@ pub(crate) enum Kind {
     End = 11,
     /// Nothing. The members that follow replace all earlier ones.
     NewMembers = 20,
+    /// [`RawLastRumor`]. Of several records for one origin, the highest sequence number counts.
+    LastRumor = 30,
     /// The number of missing members, and the members that are missing or gone, as in the section `departures`.
     Missing = 160,
     /// The seats of the voters in format 1, where they are names.
@@ -66,7 +68,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 16] = [
+    const ALL: [Self; 17] = [
         Self::Begin,
         Self::Member,
         Self::Clock,
@@ -83,12 +85,13 @@ impl Kind {
         Self::NamedSeats,
         Self::Seating,
         Self::KeyFingerprints,
+        Self::LastRumor,
     ];
 
     /// Whether this is a kind of the node's own records, which are replaced together.
     const fn is_own(self) -> bool {
-        use Kind::{Begin, Clock, End, Log, Member, NewMembers, Page, Removal};
-        !matches!(self, Begin | Member | NewMembers | Clock | Page | Log | Removal | End)
+        use Kind::{Begin, Clock, End, LastRumor, Log, Member, NewMembers, Page, Removal};
+        !matches!(self, Begin | Member | NewMembers | Clock | Page | Log | Removal | LastRumor | End)
     }
 }
 
@@ -139,6 +142,18 @@ pub(crate) struct RawRemoval {
     pub key_hash: U64,
 }
 
+/// The last rumor of an origin that the node knew of.
+#[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
+#[repr(C)]
+pub(crate) struct RawLastRumor {
+    pub origin: U64,
+    /// The lower half of the origin's boot id.
+    pub boot: U32,
+    pub sequence: RawSequence,
+    /// The wall clock by which the rumor was published, in milliseconds.
+    pub wall_ms: U64,
+}
+
 /// The node's own generation, key ids and recent boot ids.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
@@ -157,7 +172,7 @@ pub(crate) struct RawOwn {
 
 const _: () = {
     assert!(size_of::<RawBegin>() == 97 && size_of::<RawMember>() == 43 && size_of::<RawLog>() == 20);
-    assert!(size_of::<RawRemoval>() == 26 && size_of::<RawOwn>() == 16);
+    assert!(size_of::<RawRemoval>() == 26 && size_of::<RawOwn>() == 16 && size_of::<RawLastRumor>() == 26);
 };
 
 /// Appends a record whose body consists of these parts.

@@ -119,12 +119,6 @@ pub enum Refusal {
         /// The number of rumors in the store.
         retained: u32,
     },
-    /// The table of rumor origins is full. A node needs an entry there for its first rumor, and may need one again
-    /// after it has lost a name conflict.
-    TooManyOrigins {
-        /// The limit: [`Limits::origins`](crate::Limits::origins).
-        max: u32,
-    },
     /// The list of subscribed topics is full.
     TooManyTopics {
         /// The limit: [`Limits::topics`](crate::Limits::topics).
@@ -223,9 +217,6 @@ impl fmt::Display for Refusal {
                  sent; publish more slowly, or raise limits.rumors, limits.rumor_bytes or bytes_per_second",
                 class.name()
             ),
-            Self::TooManyOrigins { max } => {
-                write!(f, "the table of rumor origins is full: it holds {max}; raise limits.origins at every node")
-            }
             Self::KeyLength { got, max } => write!(f, "the key has {got} bytes; it can have 1 to {max}"),
             Self::ReservedKey => {
                 f.write_str("keys that begin with a zero byte or with `bruit.` are reserved; choose another key")

@@ -414,45 +414,20 @@ fn an_unknown_origin_may_still_supply_its_rumors() {
 }
 
 #[test]
-fn rumors_that_may_predate_the_join_are_given_up_silently() {
-    let stranger = CAST[3];
-    for (origin, seconds_later, expected, reason) in [
-        (stranger, 0, vec![], "it may have published them and died before this node joined"),
-        (stranger, 20, vec![Lost(1, 5)], "no member would still send digests from before the join"),
-        (CAST[2], 0, vec![Lost(1, 5)], "it has been a member together with this node"),
+fn rumors_of_unknown_age_are_reported() {
+    for (origin, boot, reason) in [
+        (CAST[3], CAST[3].boot.tag(), "it may have come and gone unnoticed"),
+        (CAST[2], CAST[2].boot.tag(), "it has been a member together with this node"),
+        (CAST[2], 66, "another instance of a member may have run in between"),
+        (CAST[0], 66, "another instance of this node may have run beside it"),
     ] {
         let mut desk = Desk::new(limits());
-        desk.pass(seconds_later);
         // The sender has only heard that the rumors exist. No further digest comes, and nobody answers the questions
         // about their age, until the node stops asking.
-        let heard_of = Digest { origin: origin.id(), boot: origin.boot.tag(), complete: 0, ahead: 5, kept: 0, seen: 0 };
+        let heard_of = Digest { origin: origin.id(), boot, complete: 0, ahead: 5, kept: 0, seen: 0 };
         desk.hand(CAST[1], &[Record::Digest(heard_of)]);
         desk.pass(400);
-        assert_eq!(desk.told(), expected, "{reason}");
-    }
-}
-
-#[test]
-fn missing_rumors_of_a_restarted_member_are_reported() {
-    let (replaced, earlier) = (CAST[2].boot.tag(), 66);
-    for (boot, restarts, expected, reason) in [
-        (replaced, 1, vec![Lost(1, 5)], "this instance has been a member together with this node"),
-        (replaced, 70, vec![Lost(1, 5)], "later restarts do not change that"),
-        (earlier, 1, vec![], "this instance had ended before this node joined"),
-        (100 + 69, 70, vec![Lost(1, 5)], "there were too many instances to remember this one"),
-    ] {
-        let mut desk = Desk::new(limits());
-        let (mut restarted, mut actor) = (profile(CAST[2]), CAST[2]);
-        for restart in 1..=restarts {
-            actor.boot = BootId::from_u64(u64::from(100 + restart));
-            (restarted.boot, restarted.claim.boot) = (actor.boot, actor.boot.short());
-            restarted.claim.incarnation = Incarnation::new(1 + restart, 0);
-            desk.hand(actor, &[Record::Profile(restarted.clone())]);
-        }
-        let heard_of = Digest { origin: actor.id(), boot, complete: 0, ahead: 5, kept: 0, seen: 0 };
-        desk.hand(CAST[1], &[Record::Digest(heard_of)]);
-        desk.pass_with(35, &[CAST[1], actor]);
-        assert_eq!(desk.told(), expected, "{reason}");
+        assert_eq!(desk.told(), [Lost(1, 5)], "{reason}");
     }
 }
 

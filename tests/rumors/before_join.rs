@@ -189,7 +189,7 @@ fn losses_are_reported_if_the_answer_never_comes() {
 }
 
 #[test]
-fn members_answer_for_rumors_that_they_have_evicted() {
+fn an_end_shows_that_deferred_losses_are_old() {
     let config = config(RumorStart::Now);
     let (mut world, hosts) = subscribers_with(4, 3, &config, &limits(), 0, Order::Arrival);
     publish_many(&mut world, hosts[0], 20, 100);
@@ -233,28 +233,25 @@ fn a_rumor_from_before_the_start_is_not_reported_as_too_long() {
 }
 
 #[test]
-fn the_guessed_age_of_an_end_is_no_loss_of_a_predecessor() {
-    let config = config(RumorStart::Now);
-    let (mut world, hosts) = subscribers_with(7, 2, &config, &limits(), 0, Order::Arrival);
-    publish_many(&mut world, hosts[0], 3, 100);
-    world.crash(hosts[1], Death::Silent);
-    world.run_for(Span::secs(10));
-    let namesake = found(&mut world, "n0", &config, &limits());
-    world.run_for(Span::secs(20));
-    // The witness never has the rumors, so it takes them for as young as expired ones can be.
-    let witness = found(&mut world, "witness", &config, &limits());
-    world.join(witness, &[world.addr(hosts[0])]);
-    world.run_for(Span::secs(10));
-    world.crash(hosts[0], Death::Silent);
-    world.run_for(Span::secs(60));
-    world.join(namesake, &[world.addr(witness)]);
-    world.run_for(Span::secs(60));
-    assert_eq!(world.node(namesake).expect("it runs").members_up(), 2);
-    assert_eq!(outcome(&world, namesake, 0).1, [0_u64; 0]);
+fn a_node_is_told_of_the_rumors_of_a_namesake_that_it_has_never_met() {
+    for (is_older, expected) in [(true, vec![1, 2, 3]), (false, vec![])] {
+        let config = config(RumorStart::Now);
+        let (mut world, hosts) = subscribers_with(7, 2, &config, &limits(), 0, Order::Arrival);
+        let older = is_older.then(|| found(&mut world, "n0", &config, &limits()));
+        world.run_for(Span::secs(1));
+        publish_many(&mut world, hosts[0], 3, 100);
+        world.crash(hosts[0], Death::Silent);
+        world.run_for(Span::secs(1));
+        let namesake = older.unwrap_or_else(|| found(&mut world, "n0", &config, &limits()));
+        world.run_for(Span::secs(60));
+        world.join(namesake, &[world.addr(hosts[1])]);
+        world.run_for(Span::secs(60));
+        assert_eq!(outcome(&world, namesake, 0).1, expected);
+    }
 }
 
 #[test]
-fn members_answer_for_an_origin_that_the_newcomer_has_never_met() {
+fn an_end_speaks_for_an_origin_that_the_newcomer_has_never_met() {
     for seed in 0..8 {
         let config = config(RumorStart::Now);
         let (mut world, hosts) = subscribers_with(seed, 4, &config, &limits(), 0, Order::Arrival);

@@ -2,10 +2,12 @@
 
 use core::time::Duration;
 
-use bruit::sim::{Death, HostId};
+use bruit::sim::{Bounds, Build, Death, HostId, Spec, World};
 use bruit::{Class, Config, Order, Span};
 
-use super::support::{Cluster, publish, subscribers};
+use super::publishers::{outcome, run_job, three_of};
+use super::support::{Cluster, Receipts, publish, subscribers};
+use crate::common::params::{params_with, small_limits};
 
 /// Returns a cluster of six that retains rumors for 5 s and forgets dead members after 30 s.
 fn forgetful(seed: u64) -> (Cluster, Vec<HostId>) {
@@ -76,4 +78,65 @@ fn an_end_outlives_a_rolling_restart() {
         world.run_for(Span::secs(120));
         assert_eq!(world.observer.lost, [(hosts[0], 1, 3)], "{members} members");
     }
+}
+
+#[test]
+fn an_end_outlives_the_restart_of_all_that_have_the_rumor() {
+    // How they end, for how many seconds, and by how many seconds the wall clock of the publisher jumps meanwhile.
+    for (death, down_s, jump_s) in [(Death::Refusing, 0, 0), (Death::Silent, 300, 0), (Death::Refusing, 0, -86_400)] {
+        let mut world = World::watched(1, Bounds::default(), Receipts::default());
+        let (params, mut seeds) = (params_with(&Config::default(), &small_limits(8)), Vec::new());
+        let [a, b, away] = ["a", "b", "away"].map(|name| {
+            let started =
+                world.start_build(&Spec::new(name, params.clone()), Build::default().with_folder(true), &seeds);
+            let host = started.expect("a good spec");
+            seeds.push(world.addr(host));
+            host
+        });
+        world.run_for(Span::secs(10));
+        world.network.partition(&[&[away]]);
+        publish(&mut world, a, Class::Normal);
+        world.run_for(Span::secs(1));
+        [a, b].into_iter().for_each(|host| world.crash(host, death));
+        world.run_for(Span::secs(down_s));
+        world.step_wall_clock(a, jump_s);
+        [a, b].into_iter().for_each(|host| world.restart(host, None, &seeds).expect("a good spec"));
+        world.run_for(Span::secs(3));
+        world.network.heal();
+        world.run_for(Span::secs(30));
+        assert_eq!(world.observer.lost, [(away, 1, 1)], "{death:?}, {down_s} s, {jump_s} s");
+    }
+}
+
+#[test]
+fn an_end_has_no_time_limit() {
+    let config = Config { probe_interval: Duration::from_secs(30), ..Config::default() };
+    let (mut world, hosts) = subscribers(1, 3, &config, 0);
+    world.network.partition(&[&hosts[..1]]);
+    publish(&mut world, hosts[1], Class::Urgent);
+    world.run_for(Span::secs(1));
+    world.restart(hosts[1], None, &[world.addr(hosts[2])]).expect("a good spec");
+    world.run_for(Span::secs(26 * 3_600));
+    world.network.heal();
+    world.run_for(Span::secs(600));
+    assert_eq!(world.observer.lost, [(hosts[0], 1, 1)]);
+}
+
+#[test]
+fn many_ends_arrive_at_once_and_old_ones_make_room() {
+    let config = Config { rumor_retention: Duration::from_secs(5), ..Config::default() };
+    let (mut world, hosts) = three_of(512, &config, &small_limits(16));
+    for nth in 0..500 {
+        if nth == 300 {
+            world.network.partition(&[&hosts[..1]]);
+        }
+        run_job(&mut world, &Spec::new(&format!("job{nth}"), params_with(&config, &small_limits(16))), hosts[1]);
+    }
+    world.run_for(Span::secs(20));
+    world.network.heal();
+    world.run_until(Span::secs(60), |world| outcome(world, hosts[0]).1 > 0).expect("it returns");
+    world.run_for(Span::secs(1));
+    assert_eq!(outcome(&world, hosts[0]), (300, 200));
+    world.run_for(Span::secs(120));
+    assert_eq!(world.observer.lost.len(), 200, "none is reported twice");
 }

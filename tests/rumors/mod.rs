@@ -9,6 +9,7 @@ mod histories;
 mod leaving;
 mod lost;
 mod order;
+mod publishers;
 mod refused;
 mod restless;
 mod start;

@@ -1,7 +1,7 @@
 //! Tests which rumors a node refuses to publish, and which reasons it gives.
 
 use bruit::sim::{Bounds, Spec, World};
-use bruit::{Capacity, Class, Config, Event, Limits, Order, Profile, Publication, Refusal, Span, Topic};
+use bruit::{Class, Config, Limits, Order, Profile, Publication, Refusal, Span, Topic};
 
 use super::support::{TOPIC, publish, subscribers, subscribers_with};
 use crate::common::params::{params, params_with};
@@ -79,25 +79,6 @@ fn unsent_rumors_are_not_evicted() {
     world.run_for(Span::secs(5));
     assert!(world.observer.lost.is_empty());
     assert_eq!(world.observer.at.values().filter(|receipts| receipts.len() == 3).count(), 65);
-}
-
-/// If a node has no room for another publisher, it ignores the rumors of that publisher and keeps the others (R28).
-#[test]
-fn full_origin_table_refuses_newcomers() {
-    let limits = Limits { origins: 2, ..Limits::for_members(8) };
-    let (mut world, hosts) = subscribers_with(1, 5, &Config::default(), &limits, 0, Order::Arrival);
-    let own = [0, 1, 2].map(|n| publish(&mut world, hosts[n], Class::Urgent));
-    world.run_for(Span::secs(1));
-    // There are three publishers. The other two members have room for two of them, and keep the first two that they
-    // hear of.
-    let at_others =
-        |id| world.observer.at.get(&id).map_or(0, |all| all.iter().filter(|(h, _)| hosts[3..].contains(h)).count());
-    assert_eq!(own.map(at_others).iter().sum::<usize>(), 4);
-    let full =
-        world.observer.events.iter().filter(|e| matches!(e, Event::TableFull { capacity: Capacity::Origins, .. }));
-    assert!(full.count() >= 2, "members that refuse report it");
-    let refused = world.publish(hosts[3], publication(b"x", Class::Urgent));
-    assert_eq!(refused, Err(Refusal::TooManyOrigins { max: 2 }));
 }
 
 #[test]

@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use bruit::extensions::rumor_ends::RawRumorEnd;
+use bruit::extensions::rumor_ends::{RawEndsRequest, RawRumorEnd};
 use bruit::extensions::rumor_start::RawRumorStartRequest;
 use bruit::extensions::seating::{ASKS, BINDING, Seat, Seating, SeatingSection, Seats, VoterId};
 use bruit::extensions::survey_of_logs::{RawLogsSurveyed, Status, SurveyOfLogs};
@@ -142,6 +142,7 @@ pub fn forge(dice: &mut Rng, from: &Party, to: &Party, parties: &[Party], buf: &
         let _ = if dice.below(2) == 0 { request.write(&mut writer) } else { answer.write(&mut writer) };
         let last = bruit::RumorId { origin: origin.id, boot: dice.below(4), sequence: 1 + u64::from(dice.below(99)) };
         let _ = RawRumorEnd::write(&mut writer, [RawRumorEnd::new(last, ago)].into_iter());
+        let _ = RawEndsRequest::new((last.boot > 0).then_some((last.origin, last.boot))).write(&mut writer);
     }
     if dice.below(8) == 0 {
         let owner = parties[dice.below(parties.len() as u32) as usize].id;

@@ -130,20 +130,20 @@ fn members_cost_149_bytes_plus_texts() {
 }
 
 /// With the default limits, the owners of keys share the room that the default number of keys needs in any case.
+/// Each member can publish, and 65 bytes are for the number of its last rumor.
 #[test]
-fn members_cost_217_bytes_by_default() {
+fn members_cost_282_bytes_by_default() {
     let (some, more) = (Limits::default(), Limits::for_members(3_000));
     let member = (bytes(&more) - bytes(&some)) as f64 / f64::from(more.members - some.members);
     println!("{member:.1} bytes for a member, with the default limits");
-    assert!(member <= 217.0, "{member:.1} bytes for each member");
+    assert!(member <= 217.0 + 65.0, "{member:.1} bytes for each member");
 }
 
 #[test]
 fn origins_and_rumors_cost_little_memory() {
     let base = Limits { origins: 100, rumors: 1_000, ..Limits::default() };
-    // The maximum number of bytes for each publisher of rumors. This includes 56 bytes for two former publishers: the
-    // node remembers the sequence number and time of their last rumors, so that it delivers none again.
-    for (window, most) in [(64, 378.5), (4_096, 882.5)] {
+    // The maximum number of bytes for each publisher of rumors. They share the bitmaps of their windows.
+    for (window, most) in [(64, 330.0), (4_096, 330.0)] {
         let limits = |origins| Limits { origins, rumor_window: window, ..base.clone() };
         let origin = (bytes(&limits(1_000)) - bytes(&limits(500))) as f64 / 500.0;
         println!("{origin:.1} bytes for an origin with a window of {window}");
@@ -192,7 +192,7 @@ fn ten_thousand_nodes_take_about_20_gb() {
     let params = params_with(&Config::default(), &limits).without_questions();
     let all = 10_000 * Node::memory_bytes(&params);
     println!("{} bytes for each node", all / 10_000);
-    assert!(all <= 20_200_000_000, "{all} bytes");
+    assert!(all <= 20_600_000_000, "{all} bytes");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use bruit::extensions::rumor_ends::RawRumorEnd;
+use bruit::extensions::rumor_ends::{RawEndsRequest, RawRumorEnd};
 use bruit::extensions::rumor_start::RawRumorStartRequest;
 use bruit::seal::{Key, Keyring, SealDrops, Sealing};
 use bruit::wire::{
@@ -333,7 +333,9 @@ impl Stage {
         assert!(match u.int_in_range(0..=2)? {
             0 => request.write(&mut writer),
             1 => request.answer(sequence).write(&mut writer),
-            _ => RawRumorEnd::write(&mut writer, [end].into_iter()) == 1,
+            _ =>
+                RawRumorEnd::write(&mut writer, [end].into_iter()) == 1
+                    && RawEndsRequest::new((boot > 0).then_some((origin.id(), boot))).write(&mut writer),
         });
         let len = writer.finish(&envelope.binding());
         self.deliver(&envelope, &bytes[..len]);

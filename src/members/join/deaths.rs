@@ -40,12 +40,9 @@ impl Members {
         if !is_requested || is_known || !is_valid || !accept_profile(cx, profile) {
             return;
         }
-        let texts_before = self.table.text_bytes().0;
         let Ok(slot) = self.table.insert(profile) else { return };
         self.list_down(cx, slot, cx.now() - age);
         self.note_changed(slot);
         self.emit_about(cx, slot, Event::Failed);
-        self.table.warn_when_filling(cx);
-        self.table.warn_when_texts_fill(cx, texts_before);
     }
 }

@@ -82,11 +82,6 @@ impl Names {
         self.reported == Some((boot, true))
     }
 
-    /// Whether this node has followed an earlier instance, and has met no live one.
-    pub const fn has_succeeded(&self) -> bool {
-        !self.predecessors.is_empty() && self.reported.is_none()
-    }
-
     /// Returns the number that this node compares with a namesake: its rank, or its uptime while it is joining.
     pub fn own_rank(&self, cx: &Context) -> u64 {
         if cx.is_member() { self.rank.get(cx.now(), cx.uptime()) } else { cx.uptime().as_millis() }

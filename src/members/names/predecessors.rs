@@ -17,11 +17,6 @@ impl Predecessors {
         self.0.contains(&boot)
     }
 
-    /// Whether no other instance is known to have had this node's name.
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// Removes the instances that `others` has.
     pub(crate) fn remove_all(&mut self, others: &Self) {
         self.0.retain(|boot| !others.contains(*boot));

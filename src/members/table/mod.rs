@@ -12,7 +12,6 @@ mod lookups;
 mod member;
 pub(crate) mod missing;
 mod own_entry;
-mod past_instances;
 mod ring;
 mod room;
 mod roster;
@@ -24,7 +23,6 @@ pub(crate) use fingerprint::Fingerprint;
 pub(crate) use forgotten::{ForgottenMember, ForgottenMembers};
 pub(crate) use lookups::to_stranger;
 pub(crate) use member::{Introduction, Member, Rtt};
-pub(crate) use past_instances::PastInstances;
 pub(crate) use ring::{Direction, Group, Groups, MemberRing, SITES};
 pub(crate) use roster::Roster;
 pub use tags::{TagKey, Tags, TagsError};
@@ -437,6 +435,11 @@ impl Table {
     pub fn texts(&self, slot: MemberSlot) -> (&str, &str, &[u8]) {
         let (name, zone, tags) = self.text_parts(slot);
         (text(name), text(zone), tags)
+    }
+
+    /// Returns the length of the name, zone and tags of a member.
+    pub fn text_len(&self, slot: MemberSlot) -> u32 {
+        (self.texts.get(self.get(slot).texts_or_next_free).len() - TEXT_HEADER) as u32
     }
 
     /// Like [`Table::texts`], but does not check the encoding again.

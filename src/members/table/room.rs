@@ -1,13 +1,13 @@
 //! Makes room in the member table: forgets members that are down, after a time or when newcomers need their slots, and
 //! refuses newcomers if there is no room.
 
-use super::Table;
 use super::changes::MembershipChange;
 use super::forgotten::ForgottenMember;
+use super::{Roster, Table};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Sender, Timer};
 use crate::events::{Capacity, Event};
-use crate::members::Members;
+use crate::members::{LOCAL_SLOT, Members};
 use crate::types::{NodeId, Phase, Span};
 use crate::wire::{Claim, Profile, State};
 
@@ -23,17 +23,17 @@ const FORGOTTEN_AT_ONCE: usize = 16;
 const FORGOTTEN_APART: Span = Span::millis(1);
 
 impl Table {
-    /// Warns if the member that was just added has made the table nearly full.
-    pub(in crate::members) fn warn_when_filling(&self, cx: &mut Context) {
-        let (used, max) = (self.len(), self.capacity());
-        cx.warn_once(Capacity::Members, used - 1, used, max);
+    /// Returns the number of members that are up, and the length of their names, zones and tags. The others give way.
+    pub(crate) fn room_taken(&self, roster: &Roster) -> (u32, u32) {
+        (roster.up_len() + 1, roster.texts_up() + self.text_len(LOCAL_SLOT))
     }
 
-    /// Warns if the memory for names, zones and tags has become nearly full. `before` is the number of bytes in use
-    /// before the last change.
-    pub(crate) fn warn_when_texts_fill(&self, cx: &mut Context, before: u32) {
-        let (used, max) = self.text_bytes();
-        cx.warn_once(Capacity::TextBytes, before, used, max);
+    /// Warns if the table or the memory for texts has become nearly full. `before` is [`Self::room_taken`] before the last
+    /// change.
+    pub(crate) fn warn_when_filling(&self, cx: &mut Context, roster: &Roster, before: (u32, u32)) {
+        let (members, texts) = self.room_taken(roster);
+        cx.warn_once(Capacity::Members, before.0, members, self.capacity());
+        cx.warn_once(Capacity::TextBytes, before.1, texts, self.text_bytes().1);
     }
 }
 
@@ -146,6 +146,7 @@ impl Members {
         self.remove_from_fingerprint(now, slot);
         let was_up = self.roster.is_up(slot);
         let table = &self.table;
+        self.roster.count_texts(table, slot, was_up, false);
         self.roster.remove(slot, |other| table.get(other).settles_or_down_at);
         self.update_cluster_timing(cx);
         let id = self.table.get(slot).id;
@@ -154,7 +155,6 @@ impl Members {
         self.zones.forget_member(slot);
         self.changes.note(MembershipChange::Forgotten(id, slot));
         self.arm_forget(cx);
-        self.past_instances.remember(self.table.get(slot).boot);
         if let Some(sealer) = &mut self.sealer {
             sealer.note_departure(slot, self.table.get(slot).boot);
         }

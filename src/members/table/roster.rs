@@ -9,6 +9,7 @@
 //! ones come first in the list. Only they are probed in turn and drawn at random. Without zones, all members are near.
 
 use super::Member;
+use super::Table;
 use crate::bounded::{Marks, MemberSlot, NONE, SlotSet, boxed_slice};
 use crate::types::{Instant, Rng};
 use crate::wire::State;
@@ -37,6 +38,7 @@ pub struct Roster {
     /// The members that are down and have not left.
     dead: SlotSet<MemberSlot>,
     dead_len: u32,
+    texts_up: u32,
 }
 
 impl Roster {
@@ -54,6 +56,7 @@ impl Roster {
             up_marks: Marks::new(members),
             dead: SlotSet::new(members),
             dead_len: 0,
+            texts_up: 0,
         }
     }
 
@@ -85,6 +88,18 @@ impl Roster {
     #[must_use]
     pub fn is_down(&self, slot: MemberSlot) -> bool {
         (self.up_len..NONE).contains(&self.index_of[slot.index()])
+    }
+
+    /// Returns the length of the names, zones and tags of the members that are up.
+    #[must_use]
+    pub const fn texts_up(&self) -> u32 {
+        self.texts_up
+    }
+
+    /// Updates that sum for the member at a slot.
+    pub fn count_texts(&mut self, table: &Table, slot: MemberSlot, was_up: bool, is_up: bool) {
+        let len = table.text_len(slot);
+        self.texts_up = self.texts_up + len * u32::from(is_up) - len * u32::from(was_up);
     }
 
     /// Returns the slots of the up members, except those in distant (far) zones. Their order has no meaning.

@@ -298,7 +298,6 @@ impl Members {
         self.end_probe_of(cx, slot);
         self.end_suspicion(cx, slot);
         self.remove_from_fingerprint(now, slot);
-        let texts_before = self.table.text_bytes().0;
         if profile.boot != before.boot && profile.addr != self.table.addr(slot) {
             self.absences.note_displaced(cx, &self.table, slot);
         }
@@ -308,8 +307,11 @@ impl Members {
         if profile.boot != before.boot {
             self.changes.note(MembershipChange::Replaced(before.id, before.boot));
         }
+        let (taken, is_up) = (self.table.room_taken(&self.roster), self.roster.is_up(slot));
+        self.roster.count_texts(&self.table, slot, is_up, false);
         self.table.set_profile(slot, profile);
-        self.table.warn_when_texts_fill(cx, texts_before);
+        self.roster.count_texts(&self.table, slot, false, is_up);
+        self.table.warn_when_filling(cx, &self.roster, taken);
         if profile.boot == before.boot {
             // The instance is the same, so its packet counter and round-trip time are still valid.
             let member = self.table.get_mut(slot);
@@ -317,11 +319,8 @@ impl Members {
             member.has_acked = before.has_acked;
             member.heard_at = before.heard_at;
             self.table.contact_mut(slot).rtt = rtt;
-        } else {
-            self.past_instances.remember(before.boot);
-            if let Some(sealer) = &mut self.sealer {
-                sealer.note_departure(slot, before.boot);
-            }
+        } else if let Some(sealer) = &mut self.sealer {
+            sealer.note_departure(slot, before.boot);
         }
         self.note_changed(slot);
         self.complete_entry(cx, slot, profile);
@@ -354,7 +353,6 @@ impl Members {
         if !accept_profile(cx, profile) {
             return;
         }
-        let texts_before = self.table.text_bytes().0;
         let is_newcomer = cx.phase() == Phase::Joined && matches!(source, UpdateSource::Gossip { .. });
         let inserted = match self.insert(cx, profile) {
             Err(capacity) if is_newcomer && self.replace_newcomer(cx, claim.subject, capacity) => {
@@ -381,8 +379,6 @@ impl Members {
             UpdatePriority::of(profile.claim.state, profile.claim.incarnation),
             source,
         );
-        self.table.warn_when_filling(cx);
-        self.table.warn_when_texts_fill(cx, texts_before);
     }
 
     /// Completes the entry of a member whose profile was just written to the table: lists the member as up or down, and
@@ -477,7 +473,8 @@ impl Members {
     /// Lists a member as up, and updates everything that depends on this.
     pub(in crate::members) fn list_up(&mut self, cx: &mut Context, slot: MemberSlot) {
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
-        let table = &self.table;
+        let (table, taken) = (&self.table, self.table.room_taken(&self.roster));
+        self.roster.count_texts(table, slot, was_up, true);
         self.roster.set_up(slot, |other| table.get(other).settles_or_down_at);
         self.roster.describe(slot, table.get(slot));
         self.update_cluster_timing(cx);
@@ -488,6 +485,7 @@ impl Members {
         self.absences.note_up(cx, &self.table, slot);
         self.greetings.end(self.table.get(slot).id, self.table.addr(slot));
         self.arm_forget(cx);
+        self.table.warn_when_filling(cx, &self.roster, taken);
     }
 
     /// Lists a member as down from the time `since` on, and updates everything that depends on this.
@@ -495,6 +493,7 @@ impl Members {
         self.table.get_mut(slot).settles_or_down_at = since;
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
+        self.roster.count_texts(table, slot, was_up, false);
         self.roster.set_down(slot, |other| table.get(other).settles_or_down_at);
         self.roster.describe(slot, table.get(slot));
         self.update_cluster_timing(cx);

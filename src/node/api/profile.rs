@@ -61,7 +61,7 @@ impl Node {
         if *former == *tags || ends {
             return Ok(());
         }
-        let (text_len, used_before) = (others + tags.len(), self.members.table.text_bytes().0);
+        let (text_len, taken) = (others + tags.len(), self.members.table.room_taken(&self.members.roster));
         let has_room = self.members.make_room_for_next_profile(&mut self.cx, LOCAL_SLOT, text_len);
         self.report_changes();
         if !has_room {
@@ -69,7 +69,7 @@ impl Node {
             return Err(TagsError::TableFull { got: text_len, left });
         }
         self.members.table.set_own_tags(&tags);
-        self.members.table.warn_when_texts_fill(&mut self.cx, used_before);
+        self.members.table.warn_when_filling(&mut self.cx, &self.members.roster, taken);
         self.members.note_changed(LOCAL_SLOT);
         if self.cx.phase() == Phase::Joined {
             self.announce_next_generation();

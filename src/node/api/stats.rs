@@ -80,15 +80,17 @@ impl Node {
 
     /// Returns the use of each capacity: its name in [`Limits`](crate::Limits), the amount in use, and the limit.
     ///
-    /// For `text_bytes`, both numbers are totals for all members. If several members write at the same time, a node can
+    /// Members that are down do not count, since they give way to others. For `text_bytes`, both numbers are totals for
+    /// all members. If several members write at the same time, a node can
     /// hold more replicated state than its limits permit. In this case the amount in use is also returned as the limit.
     #[must_use]
     pub fn usage(&self) -> [(&'static str, u32, u32); 18] {
         let limits = &self.cx.params.limits;
-        let (text_bytes, text_bytes_max) = self.members.table.text_bytes();
+        let ((members, text_bytes), text_bytes_max) =
+            (self.members.table.room_taken(&self.members.roster), self.members.table.text_bytes().1);
         let (state_keys, state_owners, state_bytes) = self.state_used();
         [
-            ("members", self.members.table.len(), limits.members),
+            ("members", members, limits.members),
             ("text_bytes", text_bytes, text_bytes_max),
             ("suspects", self.members.suspicions.len(), limits.suspects),
             ("probes", self.members.probes.len(), limits.probes),
@@ -97,7 +99,7 @@ impl Node {
             ("events", self.cx.events.len() as u32, limits.events),
             ("seeds", self.members.join.targets.named_seeds(), limits.seeds),
             ("book", self.members.forgotten.len(), limits.book),
-            ("origins", self.rumors.origins.len(), limits.origins),
+            ("origins", self.rumors.origins.len().min(limits.origins), limits.origins),
             ("rumors", self.rumors.store.len(), limits.rumors),
             ("rumor_bytes", self.rumors.store.bytes_used(), limits.rumor_bytes),
             ("topics", self.rumors.subscriptions.len(), limits.topics),

@@ -256,7 +256,9 @@ impl Node {
         let urgent = |facts: Facts| (facts.generation, facts.voters);
         let is_urgent = snapshots.stored_facts.map(urgent) != Some(urgent(facts));
         let is_requested = self.states.is_snapshot_awaited() || is_urgent && snapshots.failures == 0;
-        if !is_requested && snapshots.stored_facts == Some(facts) && !self.states.has_unstored() {
+        let has_unstored =
+            self.states.has_unstored() || self.rumors.origins.has_unstored() || self.rumors.marks.has_unstored();
+        if !is_requested && snapshots.stored_facts == Some(facts) && !has_unstored {
             return None;
         }
         Some(match self.base_to_continue(snapshots, &facts) {

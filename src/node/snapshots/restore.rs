@@ -8,6 +8,7 @@ use crate::members::join::recall::Presence;
 use crate::members::table::encode_tags;
 use crate::members::{LOCAL_SLOT, Tags, TagsError};
 use crate::node::Node;
+use crate::rumors::stored;
 use crate::seal::KeyId;
 use crate::snapshot as format;
 use crate::snapshot::{Kind, RawBegin, RawOwn, Record, RestoreError};
@@ -47,7 +48,7 @@ impl<'a> Frame<'a> {
                 | Kind::Page
                 | Kind::Log
                 | Kind::Removal => {}
-                Kind::Missing | Kind::NamedSeats | Kind::Seating => {}
+                Kind::Missing | Kind::NamedSeats | Kind::Seating | Kind::LastRumor => {}
             }
             Ok(())
         })?;
@@ -204,13 +205,14 @@ impl Node {
                 | Kind::Missing
                 | Kind::Seating
                 | Kind::NamedSeats
+                | Kind::LastRumor
                 | Kind::End => {}
             }
             Ok(())
         })
     }
 
-    /// Adds the node's downtime to the ages of the entries. This is a second pass, because an expiring entry drops the
+    /// Adds the node's downtime to the ages of the entries and of the last rumors. This is a second pass, because an expiring entry drops the
     /// entries that it has overwritten, which must all be restored by then.
     fn add_downtime(&mut self, wall_ms: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
         let mut down = Span::ZERO;
@@ -219,6 +221,8 @@ impl Node {
                 down = Span::millis(wall_ms.saturating_sub(record.fields::<U64>()?.get()).min(u32::MAX.into()));
             } else if record.kind == Kind::Page {
                 self.states.age_page(&mut self.cx, &page_of(&record)?, down);
+            } else if record.kind == Kind::LastRumor {
+                stored::restore_end(&mut self.rumors.marks, &self.cx, wall_ms, &record.fields()?);
             }
             Ok(())
         })

@@ -8,6 +8,7 @@ use crate::config::{Limits, PROFILE_BYTES_MAX};
 use crate::members::LOCAL_SLOT;
 use crate::members::join::recall::KnownCursor;
 use crate::node::Node;
+use crate::rumors::stored::{self, StoreCursor};
 use crate::seal::KeyId;
 use crate::snapshot::{Kind, RECORD_HEAD, RawBegin, RawLog, RawMember, RawOwn, put};
 use crate::state::disk::snapshot_pages::PAGE_BYTES;
@@ -90,6 +91,7 @@ impl Base {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Members(KnownCursor),
+    Rumors(StoreCursor),
     State,
     Ended,
 }
@@ -167,7 +169,8 @@ impl Node {
         };
         let store = &self.states.store;
         let members = self.members.join.recall.known_count(&self.members.table, &self.members.forgotten);
-        let held = snapshot_len(store.len() as usize, store.bytes_used(), store.log_count() as usize, members);
+        let held = snapshot_len(store.len() as usize, store.bytes_used(), store.log_count() as usize, members)
+            + stored::len_max(&self.cx.params.limits);
         let is_outrun = writing.discarded + writing.len > BEHIND_FACTOR * held as u64;
         let is_behind = !is_last && (is_outrun || writing.step == Step::Ended);
         snapshots.stage = if is_last { Stage::Storing(writing) } else { Stage::Writing(writing) };
@@ -182,6 +185,7 @@ impl Node {
         let limits = &self.cx.params.limits;
         let members = 2 * (limits.members + limits.book) as usize;
         snapshot_len(Store::entry_slots(limits), Store::bytes_max(limits), Store::log_slots(limits), members)
+            + stored::len_max(limits)
     }
 
     /// Writes the first record of a snapshot.
@@ -198,6 +202,8 @@ impl Node {
         snapshots.records.clear();
         put(&mut snapshots.records, Kind::Begin, &[begin.as_bytes(), &[crate::snapshot::FORMAT]]);
         self.states.store.begin_copy();
+        self.rumors.origins.note_none_stored();
+        self.rumors.marks.note_none_stored();
         let (step, facts) = (Step::Members(KnownCursor::FIRST), self.facts(snapshots));
         let (base, own_hash) = (None, None);
         Writing { step, base, at: began_at, own_hash, facts, began_at, wall_ms: 0, len: 0, discarded, taken: 0 }
@@ -208,7 +214,7 @@ impl Node {
         let (facts, now) = (self.facts(snapshots), self.cx.now());
         snapshots.records.clear();
         let (step, own_hash) = if snapshots.stored_facts == Some(facts) {
-            (Step::State, Some(base.own_hash))
+            (Step::Rumors(StoreCursor::FIRST), Some(base.own_hash))
         } else {
             put(&mut snapshots.records, Kind::NewMembers, &[]);
             (Step::Members(KnownCursor::FIRST), None)
@@ -231,7 +237,7 @@ impl Node {
                 let Some((known, next)) =
                     self.members.join.recall.next_known(&self.members.table, &self.members.forgotten, cursor)
                 else {
-                    writing.step = Step::State;
+                    writing.step = Step::Rumors(StoreCursor::FIRST);
                     return;
                 };
                 writing.step = Step::Members(next);
@@ -245,6 +251,16 @@ impl Node {
                 };
                 let absent_since = self.absent_since(&known, wall_ms).map(u64::to_le_bytes);
                 put(out, Kind::Member, &[member.as_bytes(), absent_since.as_slice().as_flattened()]);
+            }
+            Step::Rumors(cursor) => {
+                budget.spend(Budget::SEARCH);
+                writing.step = stored::store_next(
+                    (&mut self.rumors.origins, &mut self.rumors.marks),
+                    (self.cx.now(), wall_ms),
+                    cursor,
+                    out,
+                )
+                .map_or(Step::State, Step::Rumors);
             }
             Step::State => {
                 if core::mem::replace(&mut writing.wall_ms, wall_ms) != wall_ms {

@@ -116,8 +116,6 @@ pub(crate) struct StartRequest {
     pub origin: OriginSlot,
     /// The slot of the receiver.
     pub receiver: MemberSlot,
-    /// If set, the receiver retains the rumors after this sequence number, and the first of them is requested too.
-    pub supplied_after: Option<core::num::NonZeroU64>,
 }
 
 impl QueuedExtension for StartRequest {

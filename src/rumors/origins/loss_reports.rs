@@ -1,6 +1,7 @@
 //! Decides when a node gives up missing rumors before the retention time is over.
 
 use crate::bounded::MemberSlot;
+use crate::wire::RawSequence;
 
 /// To give up missing rumors before the retention time, this many members must report that they cannot supply them. A
 /// smaller cluster needs a report from every other member.
@@ -21,7 +22,7 @@ pub struct LossReports {
     /// Whether the origin itself cannot supply the missing rumors either: it has reported this, or it is down.
     origin_lacks_them: bool,
     /// The highest sequence number up to which none of the `senders` can supply a rumor.
-    up_to: u64,
+    up_to: RawSequence,
 }
 
 impl LossReports {
@@ -35,7 +36,7 @@ impl LossReports {
     /// `up_to`. `origin_lacks_them` says whether the origin cannot supply these rumors either.
     pub fn add(&mut self, sender: MemberSlot, up_to: u64, origin_lacks_them: bool) {
         let count = usize::from(self.count);
-        self.up_to = if count == 0 { up_to } else { self.up_to.min(up_to) };
+        self.up_to = RawSequence::new(if count == 0 { up_to } else { self.up_to.get().min(up_to) });
         self.origin_lacks_them |= origin_lacks_them;
         if count < LOSS_REPORTS_ENOUGH && !self.senders[..count].contains(&sender) {
             self.senders[count] = sender;
@@ -46,7 +47,7 @@ impl LossReports {
     /// Returns the sequence number up to which no reporting member can supply a rumor, if the origin lacks them too.
     #[must_use]
     pub fn of_origin(&self) -> Option<u64> {
-        self.origin_lacks_them.then_some(self.up_to)
+        self.origin_lacks_them.then_some(self.up_to.get())
     }
 
     /// Returns the sequence number up to which the missing rumors can be given up, if there is enough evidence that

@@ -1,22 +1,22 @@
 //! The table of origins: the nodes that publish rumors. Each instance (process) of a node has its own entry, because it
 //! numbers its rumors from 1 again (rule R9 in `docs/rules.md`).
 
-mod forgotten;
+mod bitmaps;
 mod fresh;
 mod liveness;
 mod loss_reports;
+mod marks;
 mod requests;
 mod settling;
 mod step;
 mod stream_links;
 mod window;
 
-pub(crate) use forgotten::ForgottenOrigins;
 pub(crate) use fresh::FreshOrigins;
 pub(crate) use liveness::is_instance_up;
 pub(crate) use loss_reports::LossReports;
+pub(crate) use marks::{Instance, Mark, Marks, Standing, settled_sum};
 pub(crate) use requests::{Cause, RumorRequests, Waits};
-pub(crate) use settling::settled_sum;
 pub(crate) use step::Step;
 pub(crate) use stream_links::LINKS_MAX;
 pub(crate) use window::{Marked, SequenceWindow};
@@ -25,9 +25,10 @@ use core::num::NonZeroU64;
 
 use zerocopy::FromZeros;
 
-use crate::bounded::{Index, MemberSlot, OriginSlot, SlotSet, boxed_slice};
+use crate::bounded::{Index, MemberSlot, OriginSlot, SlotSet};
 use crate::types::{Instant, NodeId, RumorId};
 use crate::wire::RawDigest;
+use bitmaps::Bitmaps;
 use stream_links::StreamLinks;
 
 /// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt. A
@@ -103,6 +104,8 @@ pub struct Origin {
     /// Rumors up to this sequence number may have been published before this node became a member. If they cannot be
     /// obtained, they are not reported as lost.
     pub maybe_before_join: u64,
+    /// The time by which the rumor with the highest known sequence number was published, if it has not arrived.
+    pub shown_at: Instant,
     /// The requests for missing rumors.
     pub requests: RumorRequests,
     /// The members that have reported that they cannot supply the missing rumors.
@@ -112,6 +115,18 @@ pub struct Origin {
 const _: () = assert!(size_of::<Origin>() <= 256, "an origin must fit into four cache lines");
 
 impl Origin {
+    /// Returns the id of the last rumor that this node knows of.
+    #[must_use]
+    pub const fn last(&self) -> RumorId {
+        RumorId { origin: self.id, boot: self.boot, sequence: self.window.highest() }
+    }
+
+    /// Returns a time by which that rumor was published.
+    #[must_use]
+    pub fn published_by(&self) -> Instant {
+        self.last_published.max(self.shown_at)
+    }
+
     /// Whether no rumor is missing, and no gap or request is still recorded.
     #[must_use]
     pub const fn lacks_none(&self) -> bool {
@@ -168,40 +183,38 @@ pub struct Origins {
     /// page of it only when the page is first used.
     list: Vec<Origin>,
     capacity: usize,
-    /// The bitmaps of all origins, in the order of their slots. A bitmap says which of the latest rumors have arrived.
-    bits: Box<[u64]>,
-    /// The number of 64-bit words in the bitmap of one origin.
-    words: usize,
+    bitmaps: Bitmaps,
     /// Finds the slot of an origin by its node id and boot id.
     index: Index<OriginSlot>,
     /// The slots of `list` that hold no origin.
     freed: SlotSet<OriginSlot>,
+    /// The origins whose last rumor has changed since a snapshot has taken it.
+    unstored: SlotSet<OriginSlot>,
     len: u32,
 }
 
 impl Origins {
-    /// Creates an empty table for `origins` origins. Each origin has a bitmap of `window` bits for its latest rumors.
+    /// Creates an empty table for `origins` origins, with `wide` bitmaps of `window` bits.
     #[must_use]
-    pub fn new(origins: usize, window: usize) -> Self {
-        assert!(window > 0 && window.is_multiple_of(64), "a bitmap has whole words");
-        let words = window / 64;
+    pub fn new(origins: usize, wide: usize, window: usize) -> Self {
         Self {
             list: Vec::with_capacity(origins),
             capacity: origins,
-            words,
-            bits: boxed_slice(origins * words, 0),
+            bitmaps: Bitmaps::new(origins, wide, window),
             index: Index::sparse(origins).for_ranges(),
             freed: SlotSet::new(origins),
+            unstored: SlotSet::new(origins),
             len: 0,
         }
     }
 
     /// Returns the number of bytes that [`Origins::new`] allocates.
     #[must_use]
-    pub const fn memory_bytes(origins: usize, window: usize) -> usize {
-        origins * (size_of::<Origin>() + window / 64 * size_of::<u64>())
+    pub const fn memory_bytes(origins: usize, wide: usize, window: usize) -> usize {
+        origins * size_of::<Origin>()
+            + Bitmaps::memory_bytes(origins, wide, window)
             + Index::memory_bytes_for_ranges(Index::sparse_memory_bytes(origins))
-            + SlotSet::memory_bytes(origins)
+            + 2 * SlotSet::memory_bytes(origins)
     }
 
     /// Returns the number of origins in the table. Several instances of a node count separately.
@@ -276,13 +289,51 @@ impl Origins {
         debug_assert!(self.at(slot).is_some(), "the slot holds an origin");
         let origin = &mut self.list[at];
         origin.digest_expires = Instant::EARLIEST;
-        (origin, &mut self.bits[at * self.words..][..self.words])
+        (origin, self.bitmaps.get_mut(slot))
     }
 
     /// Returns the bitmap of the origin at a slot: which of its latest rumors have arrived.
     #[must_use]
     pub fn bits(&self, slot: OriginSlot) -> &[u64] {
-        &self.bits[slot.index() * self.words..][..self.words]
+        self.bitmaps.get(slot)
+    }
+
+    /// Makes the bitmap of an origin as long as the window, if a sequence number needs that. Returns `false` if all long
+    /// bitmaps are in use.
+    #[must_use]
+    pub fn widen_for(&mut self, slot: OriginSlot, sequence: u64) -> bool {
+        let list = &self.list;
+        let complete = list[slot.index()].window.complete();
+        self.bitmaps.widen_for(slot, complete, sequence, |other| list[other.index()].window.has_gap())
+    }
+
+    /// Notes that a rumor exists that this node has not stored, and was published by the time `by`.
+    pub fn note_shown(&mut self, slot: OriginSlot, sequence: u64, by: Instant) {
+        let record = self.get_mut(slot);
+        if sequence > record.window.highest() {
+            record.window.note_used(sequence);
+            record.shown_at = by;
+            self.note_unstored(slot);
+        }
+    }
+
+    /// Notes that an origin has a later rumor than the last snapshot says.
+    pub fn note_unstored(&mut self, slot: OriginSlot) {
+        self.unstored.insert(slot);
+    }
+
+    pub fn has_unstored(&self) -> bool {
+        !self.unstored.is_empty()
+    }
+
+    /// Makes the next snapshot take all origins.
+    pub fn note_none_stored(&mut self) {
+        self.unstored.insert_below(self.list.len());
+    }
+
+    /// Returns the first changed slot from `from` on, which may be free. It counts as stored afterwards.
+    pub fn take_unstored(&mut self, from: OriginSlot) -> Option<OriginSlot> {
+        self.unstored.first_from(from).inspect(|slot| self.unstored.remove(*slot))
     }
 
     /// Adds a new origin, with `last_arrival` as both the publication and the arrival time of its last rumor. Returns
@@ -308,6 +359,7 @@ impl Origins {
             last_published: last_arrival,
             in_fingerprint: 0,
             maybe_before_join: 0,
+            shown_at: Instant::EARLIEST,
             gap: None,
             requests: RumorRequests::default(),
             loss_reports: LossReports::default(),
@@ -318,7 +370,8 @@ impl Origins {
             None if free < self.capacity => self.list.push(origin),
             None => return None,
         }
-        SequenceWindow::clear(&mut self.bits[free * self.words..][..self.words]);
+        self.bitmaps.get_mut(OriginSlot::new(free as u32)).fill(0);
+        self.unstored.insert(OriginSlot::new(free as u32));
         self.freed.remove(OriginSlot::new(free as u32));
         self.index.insert(key(id, boot), OriginSlot::new(free as u32));
         self.len += 1;
@@ -363,7 +416,7 @@ mod tests {
     fn only_a_long_pause_ends_a_stream() {
         let (last, now) = (Instant::from_nanos(100), Instant::from_nanos(200));
         for (cutoff, goes_on) in [(100, true), (101, false)] {
-            let mut origins = Origins::new(1, 64);
+            let mut origins = Origins::new(1, 1, 64);
             let slot = origins.add(NodeId::from_u64(1), 1, SequenceWindow::default(), last).expect("there is room");
             let origin = origins.get_mut(slot);
             (0..20).for_each(|_| origin.note_rumor(last, last, Instant::ZERO, None));
@@ -375,7 +428,7 @@ mod tests {
     #[test]
     fn matches_an_ordered_map() {
         let mut rng = Rng::from_seed(8);
-        let mut origins = Origins::new(30, 128);
+        let mut origins = Origins::new(30, 1, 128);
         let mut model: BTreeMap<(NodeId, u32), OriginSlot> = BTreeMap::new();
         for n in 0..20_000 {
             let (id, boot) = (NodeId::from_u64(u64::from(rng.below(15)) << 60), rng.below(4));

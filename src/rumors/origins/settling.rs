@@ -1,7 +1,7 @@
 //! Handles the origins of which no rumor is missing: adds them to the fingerprint once they are
 //! [settled](crate::rumors#terms), and forgets them some time after they have died or left.
 
-use super::Origin;
+use super::{Origin, Standing, settled_sum};
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
@@ -22,6 +22,7 @@ impl Rumors {
         }
         let (now, due) = (cx.now(), cx.now() + members.settle_time());
         for &slot in slots {
+            self.origins.note_unstored(slot);
             if !self.settling.push((now, slot)) {
                 self.next_checks.set_earlier(slot, due);
             }
@@ -74,14 +75,15 @@ impl Rumors {
             return Some(settled_at);
         }
         if self.sends_digests_of(cx, members, origin) {
-            let (sum, expires_at) = (settled_sum(record), record.last_published + cx.params.rumor_retention);
+            let (sum, expires_at) = (settled_sum(record.last()), record.last_published + cx.params.rumor_retention);
             let is_up = record.is_up(cx, members);
             self.set_in_fingerprint(now, origin, sum);
             return (!is_up).then_some(expires_at);
         }
         let forgotten_at = record.last_published + cx.params.rumor_retention * 2;
         self.set_in_fingerprint(now, origin, 0);
-        self.remember_end(cx, members, origin);
+        // If there is no room yet, the origin tries again when it leaves the table.
+        let _is_kept = self.marks.keep_last_of(cx, self.origins.get(origin), Standing::Ended);
         if now < forgotten_at {
             return Some(forgotten_at);
         }
@@ -89,10 +91,28 @@ impl Rumors {
         if self.origins.get(origin).retained > 0 || self.before_join.defers(origin) {
             return Some(if now < self.evicts_from { self.evicts_from } else { now + cx.params.rumor_retention });
         }
-        self.digest_queue.remove(origin);
-        self.origins.remove(origin);
+        (!self.retire(cx, members, origin)).then(|| now + cx.params.rumor_retention)
+    }
+
+    /// Replaces an origin of which no rumor is retained or missing with its mark. Returns `false` if there is no room for that.
+    pub(in crate::rumors) fn retire(&mut self, cx: &mut Context, members: &Members, slot: OriginSlot) -> bool {
+        let record = self.origins.get(slot);
+        let standing = if record.is_up(cx, members) {
+            Standing::Up
+        } else if cx.now() < record.last_published + cx.params.rumor_retention {
+            Standing::Recent
+        } else {
+            Standing::Ended
+        };
+        if !self.marks.keep_last_of(cx, record, standing) {
+            return false;
+        }
+        self.set_in_fingerprint(cx.now(), slot, 0);
+        self.digest_queue.remove(slot);
+        self.next_checks.cancel(slot);
+        self.origins.remove(slot);
         cx.counters.origins_forgotten += 1;
-        None
+        true
     }
 
     /// Evicts the rumors that are older than twice the retention time. Does nothing while there are unread events: a
@@ -128,13 +148,16 @@ impl Rumors {
             self.root = self.root.wrapping_add(change);
             self.root_changed_at = now;
         }
-        debug_assert!(self.origins.len() > 1 || self.root == sum, "the fingerprint is the sum over all origins");
     }
 
     /// Schedules a check of all instances of an origin, because the member has come up, has gone down or has begun
     /// another generation. The check decides which instances count in the fingerprint.
-    pub(crate) fn origin_up_or_down(&mut self, cx: &mut Context, id: NodeId) {
-        if self.origins.len() == 0 || id == cx.me.id {
+    pub(crate) fn origin_up_or_down(&mut self, cx: &mut Context, members: &Members, id: NodeId) {
+        if id == cx.me.id {
+            return;
+        }
+        self.marks.check_member(cx, members, &self.origins, id);
+        if self.origins.len() == 0 {
             return;
         }
         let now = cx.now();
@@ -147,13 +170,4 @@ impl Rumors {
             cx.arm_earlier(Timer::Rumors, now);
         }
     }
-}
-
-/// Returns an origin's term in the fingerprint: a hash of its id, boot id and watermark. It is never 0.
-pub fn settled_sum(record: &Origin) -> u64 {
-    let mut bytes = [0; 20];
-    bytes[..8].copy_from_slice(&record.id.as_u64().to_le_bytes());
-    bytes[8..12].copy_from_slice(&record.boot.to_le_bytes());
-    bytes[12..].copy_from_slice(&record.window.complete().to_le_bytes());
-    xxhash_rust::xxh3::xxh3_64(&bytes).max(1)
 }

@@ -175,11 +175,6 @@ impl SequenceWindow {
         let missing = move |base: u64| !self.arrived_after(bits, base) & u64::MAX >> (64 - (last - base).min(64));
         groups.map(move |base| (base, missing(base))).filter(|(_, which)| *which != 0)
     }
-
-    /// Clears the bitmap, so that another origin can use it.
-    pub fn clear(bits: &mut [u64]) {
-        bits.fill(0);
-    }
 }
 
 /// Returns how many sequence numbers the bitmap covers.

@@ -8,7 +8,6 @@ use super::delivery::rumor_ref;
 use super::delivery::subscriptions::Order;
 use super::origins::SequenceWindow;
 use super::store::{NewRumor, Room};
-use crate::bounded::OriginSlot;
 use crate::config::Limits;
 use crate::context::Context;
 use crate::events::RumorRef;
@@ -46,7 +45,12 @@ impl Rumors {
         }
         let origin = match self.origins.find(cx.me.id, cx.me.boot.tag()) {
             Some(slot) => slot,
-            None => self.add_own_origin(cx, members, publication)?,
+            None => {
+                // A refused publication must not leave an origin without rumors.
+                self.make_room(cx, members, got, publication.class)?;
+                let slot = self.origins.add(cx.me.id, cx.me.boot.tag(), SequenceWindow::default(), now);
+                slot.expect("the table has a slot for this node")
+            }
         };
         let sequence = self.origins.get(origin).window.complete() + 1;
         // Sequence numbers have 48 bits. Once they are used up, this instance of the node cannot publish any more.
@@ -82,25 +86,6 @@ impl Rumors {
         Ok(())
     }
 
-    /// Adds this node to the table of origins, which holds the nodes that publish rumors. Returns its slot.
-    #[cold]
-    fn add_own_origin(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        first: &Publication<'_>,
-    ) -> Result<OriginSlot, Refusal> {
-        // A refused publication must not take the place of another origin.
-        if self.origins.len() < cx.params.limits.origins {
-            self.make_room(cx, members, first.payload.len(), first.class)?;
-        }
-        // After a lost name conflict, this node may have removed itself from the table of origins. The sequence numbers
-        // of its rumors must continue all the same.
-        let window = SequenceWindow::starting_after(self.published.map_or(0, |last| last.sequence));
-        let slot = self.origins.add(cx.me.id, cx.me.boot.tag(), window, cx.now());
-        slot.ok_or(Refusal::TooManyOrigins { max: cx.params.limits.origins })
-    }
-
     /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
     ///
     /// Fails if this would evict a rumor that waits for eager push, or was sent fewer than [`Self::enough_sends`]
@@ -127,13 +112,18 @@ impl Rumors {
                 return Ok(room);
             }
             let (index, _) = self.store.oldest().expect("each permitted payload fits into the empty store");
-            let sends = self.gossip_queue.status(index).map(|(_, sends)| sends);
-            let is_needed = sends.is_some_and(|sends| class == Class::Bulk || sends < self.enough_sends(cx, members));
-            if (is_needed || self.push_queue.oldest() == Some(index)) && members.reachable_count() > 1 {
+            let is_queued = class == Class::Bulk && self.gossip_queue.status(index).is_some();
+            if (is_queued || self.awaits_sending(cx, members, index)) && members.reachable_count() > 1 {
                 return Err(Refusal::RumorsWait { class, retained: self.store.len() });
             }
             self.evict_rumor(cx, members);
         }
+    }
+
+    /// Whether the oldest rumor, at `index`, waits for eager push or was sent fewer than [`Self::enough_sends`] times.
+    pub(super) fn awaits_sending(&self, cx: &Context, members: &Members, index: u32) -> bool {
+        self.gossip_queue.status(index).is_some_and(|(_, sends)| sends < self.enough_sends(cx, members))
+            || self.push_queue.oldest() == Some(index)
     }
 
     /// Returns how often a rumor must have been sent in gossip rounds before a publication may evict it.

@@ -5,7 +5,7 @@ mod runs;
 use arrayvec::ArrayVec;
 
 use super::Rumors;
-use super::origins::{Marked, Origin, PLAUSIBLE_AHEAD, Start, Step};
+use super::origins::{Marked, Origin, PLAUSIBLE_AHEAD, Standing, Start, Step};
 use super::publish::payload_max;
 use super::repair::before_join::losses::report_lost;
 use super::repair::holes::Streams;
@@ -201,11 +201,17 @@ impl Rumors {
             return None;
         }
         if may_leave_gap {
+            if !self.origins.widen_for(origin, id.sequence) {
+                // The rumor is left for a later request.
+                self.origins.note_shown(origin, id.sequence, cx.now() - age);
+                self.note_origin_change(cx, members, origin);
+                return None;
+            }
             let pushed_out = id.sequence.saturating_sub(cx.params.limits.rumor_window.into());
             let step = Step::towards(cx, &self.origins, origin, pushed_out);
             if !step.is_last() {
                 // The window takes several steps to get there, so the rumor is left for a later request.
-                self.origins.get_mut(origin).window.note_used(id.sequence);
+                self.origins.note_shown(origin, id.sequence, cx.now() - age);
                 self.give_up(cx, members, step);
                 return None;
             }
@@ -213,6 +219,7 @@ impl Rumors {
         if len > payload_max(&cx.params.limits) {
             cx.counters.rumors_too_long += 1;
             self.before_join.note_if_published_before_join(cx, &mut self.origins, origin, id.sequence, cx.now() - age);
+            self.origins.note_shown(origin, id.sequence, cx.now() - age);
             self.report_too_long_rumor(cx, members, origin, id.sequence, len);
             return None;
         }
@@ -221,7 +228,7 @@ impl Rumors {
         }
         // Evict before marking: eviction can give up missing rumors, including this one, which is then no longer new.
         self.evict_for(cx, members, len);
-        Some(self.mark_received(cx, members, origin, id.sequence))
+        Some(self.mark_received(cx, origin, id.sequence))
     }
 
     /// Reports a rumor as lost because its payload is longer than this node accepts. The rumor does not count as
@@ -235,10 +242,9 @@ impl Rumors {
         len: usize,
     ) {
         let now = cx.now();
-        if self.mark_received(cx, members, origin, sequence) == Marked::Known {
+        if self.mark_received(cx, origin, sequence) == Marked::Known {
             return;
         }
-        self.skipped_at = now;
         let record = self.origins.get_mut(origin);
         record.last_arrival = now;
         // A digest describes the available rumors as one range. This rumor is not stored, so the range begins after it.
@@ -265,8 +271,8 @@ impl Rumors {
         if self.is_own(cx, record.id, record.boot) { 0 } else { PLAUSIBLE_AHEAD }
     }
 
-    /// Returns the slot of a rumor's origin, and adds the origin if it is new. Returns `None` if the table is full, or
-    /// if the rumor is a duplicate from a [forgotten origin](super::origins::ForgottenOrigins).
+    /// Returns the slot of a rumor's origin, and adds the origin if it is new. Returns `None` if there is no room
+    /// yet, or if the origin's mark shows that the rumor is a duplicate.
     fn origin_of(&mut self, cx: &mut Context, members: &Members, id: RumorId) -> Option<OriginSlot> {
         match self.origins.find(id.origin, id.boot) {
             Some(slot) if !self.starting => Some(slot),
@@ -286,7 +292,11 @@ impl Rumors {
         let slot = match known {
             Some(slot) => slot,
             None if self.is_own(cx, id.origin, id.boot) => return None,
-            None if id.sequence <= self.forgotten.watermark(id.origin, id.boot) => {
+            None if self
+                .marks
+                .get((id.origin, id.boot))
+                .is_some_and(|mark| mark.standing != Standing::Inherited && id.sequence <= mark.sequence) =>
+            {
                 cx.counters.rumors_known += 1;
                 return None;
             }
@@ -303,12 +313,11 @@ impl Rumors {
 
     /// Marks a sequence number as received. If the number lies beyond the window of tracked numbers, the window
     /// advances. Missing rumors that then lie before the window are reported as lost.
-    fn mark_received(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, sequence: u64) -> Marked {
+    fn mark_received(&mut self, cx: &mut Context, origin: OriginSlot, sequence: u64) -> Marked {
         let before = self.origins.get(origin).window.complete();
         let pushed_out = sequence.saturating_sub(u64::from(cx.params.limits.rumor_window));
         if pushed_out > before {
-            self.before_join.lose_missing(cx, members, &mut self.origins, origin, pushed_out);
-            self.skipped_at = cx.now();
+            self.before_join.lose_missing(cx, &mut self.origins, origin, pushed_out);
         }
         let (record, bits) = self.origins.with_bits(origin);
         let marked = record.window.mark(bits, sequence, |_, _| debug_assert!(false, "the window has moved already"));
@@ -358,7 +367,7 @@ impl Rumors {
     }
 
     /// Whether this node had joined at `time`. The age of an earlier rumor says nothing about how fast rumors spread.
-    fn was_member_at(&self, time: Instant) -> bool {
+    pub(super) fn was_member_at(&self, time: Instant) -> bool {
         self.before_join.joined_at().is_some_and(|joined_at| joined_at <= time)
     }
 
@@ -371,6 +380,9 @@ impl Rumors {
         // A member that only supplies missing rumors does not become the parent in a stream's tree.
         let from = if was_missing { None } else { rumor.sender.map(|slot| (slot, rumor.hops)) };
         record.note_rumor(now, rumor.published_at, pause_cutoff, from);
+        if rumor.sequence == record.window.highest() {
+            record.shown_at = Instant::EARLIEST;
+        }
         let lacks_none = record.lacks_none();
         let amount = self.fresh_origins.add(origin, record);
         self.subtract_from_fingerprint(now, amount);

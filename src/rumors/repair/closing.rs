@@ -42,9 +42,8 @@ impl Closing {
 }
 
 /// Takes a step for the origin at a slot, if there is one. Returns `false` if nothing was left to do.
-fn close_origin(cx: &mut Context, members: &Members, rumors: &mut Rumors, origin: OriginSlot) -> bool {
+pub(super) fn close_origin(cx: &mut Context, members: &Members, rumors: &mut Rumors, origin: OriginSlot) -> bool {
     let Some(record) = rumors.origins.at(origin) else { return false };
-    rumors.before_join.revoke_presumption(cx, members, record, origin);
     if rumors.before_join.defers(origin) {
         rumors.before_join.report_deferred(cx, record, origin);
         return true;
@@ -55,7 +54,6 @@ fn close_origin(cx: &mut Context, members: &Members, rumors: &mut Rumors, origin
     let step = Step::towards(cx, &rumors.origins, origin, record.window.highest());
     // No answer will say which rumors predate the join, so the report is not deferred.
     rumors.origins.get_mut(origin).start = Start::Known;
-    rumors.note_if_before_join(cx, members, step);
     rumors.give_up(cx, members, step);
     true
 }

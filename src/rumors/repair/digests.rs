@@ -6,7 +6,7 @@ use crate::members::Members;
 use crate::rumors::origins::{Origin, Origins};
 use crate::rumors::store::RumorStore;
 use crate::rumors::{RUMORS_PER_STEP, Rumors};
-use crate::types::Instant;
+use crate::types::{Instant, RumorId};
 use crate::wire::{Digest, Kind, RawDigest, Writer};
 
 /// The number of obsolete digests that leave the queue for one datagram. They take no room in it.
@@ -89,6 +89,11 @@ impl Rumors {
         let last = record.supplied_after.saturating_add(u64::from(u16::MAX) - 1).min(record.window.complete());
         digest_up_to(&self.origins, origin, last)
     }
+}
+
+/// Returns the digest of a node that knows all rumors up to `last`, and can supply none.
+pub(super) const fn digest_without_rumors(last: RumorId) -> Digest {
+    Digest { origin: last.origin, boot: last.boot, complete: last.sequence, ahead: 0, kept: 0, seen: 0 }
 }
 
 /// See [`Rumors::sends_digests_of`].

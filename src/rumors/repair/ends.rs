@@ -1,116 +1,174 @@
-//! Gossips the *end* of each departed origin: its last sequence number, after its rumors have expired.
+//! Passes on the *end* of each origin that has gone: its last sequence number, after its rumors have expired.
 //!
 //! Digests and the fingerprint cover an origin that has died, left or restarted only for the retention time. A member
-//! that is away for longer would never learn that it has missed rumors. So each node sends the ends that it remembers
-//! to a random member: several times after a member has come up, and otherwise once in each retention time. The
-//! receiver reports the rumors that it lacks as lost.
+//! that is away for longer would never learn that it has missed rumors. So each node sends a page of its ends to a random
+//! member in [rounds](super::end_rounds). The receiver reports the rumors that it lacks as lost, and requests the next
+//! page if this one had news.
 //!
-//! Ends are pushed, and no fingerprint covers them.
-//! A cluster without departed origins sends nothing for them.
+//! The age of an end is no estimate, but a lower bound: the time since a node had the rumor, or heard of it. So a
+//! rumor that seems older than a member's join is older.
 
+use super::digests::digest_without_rumors;
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
-use crate::rumors::messages::rumor_ends::RawRumorEnd;
-use crate::rumors::origins::{PLAUSIBLE_AHEAD, Step, is_instance_up};
-use crate::types::{DropReason, Phase};
+use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest, RawRumorEnd};
+use crate::rumors::origins::{Mark, PLAUSIBLE_AHEAD, Standing, Start, Step, is_instance_up};
+use crate::rumors::repair::before_join::losses::emit_lost;
+use crate::types::{DropReason, Instant, Phase, RumorId};
+use crate::wire::Writer;
+
+/// Returns the wire form of a mark.
+pub(super) fn record_of(cx: &Context, mark: &Mark) -> RawRumorEnd {
+    RawRumorEnd::new(mark.last(), cx.now().since(mark.published_by))
+}
 
 impl Rumors {
-    /// Remembers the last sequence number of a departed origin whose rumors have expired, and schedules its gossip.
-    pub(in crate::rumors) fn remember_end(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot) {
-        let record = self.origins.get(origin);
-        if record.window.complete() > 0 {
-            let is_news = self.forgotten.watermark(record.id, record.boot) < record.window.complete();
-            self.forgotten.remember(record.id, record.boot, record.window.complete(), record.last_published);
-            cx.arm_earlier(Timer::Rumors, self.end_rounds.schedule_by(cx.now() + cx.params.rumor_retention));
-            if is_news {
-                self.hasten_ends(cx, members);
-            }
-        }
-    }
-
-    /// Gossips the last sequence numbers of departed origins more often, because a member has come up that may have
-    /// missed their rumors.
+    /// Sends the ends more often for a while, because this node or another member has come up.
     pub(crate) fn hasten_ends(&mut self, cx: &mut Context, members: &Members) {
-        if self.end_rounds.due().is_some() && cx.phase() == Phase::Joined {
+        if self.marks.has_ends() && cx.phase() == Phase::Joined {
             cx.arm_earlier(Timer::Rumors, self.end_rounds.hasten(cx.now(), members.settle_time()));
         }
     }
 
-    /// Processes the last sequence numbers of departed origins, and reports the rumors that this node has missed as
-    /// lost.
-    pub(crate) fn on_ends(&mut self, cx: &mut Context, members: &Members, sender: Sender, ends: &[RawRumorEnd]) {
-        if sender.slot.is_none() {
+    /// Writes one mark, or as many ends as fit.
+    pub(crate) fn write_ends(&self, cx: &Context, ends: &Ends, writer: &mut Writer<'_>) {
+        let first = ends.first.instance();
+        let _written = if ends.is_alone {
+            RawRumorEnd::write(
+                writer,
+                first.and_then(|first| self.marks.get(first)).iter().map(|mark| record_of(cx, mark)),
+            )
+        } else {
+            RawRumorEnd::write(writer, self.marks.ends_from(first).map(|mark| record_of(cx, mark)))
+        };
+    }
+
+    pub(crate) fn on_ends_request(&self, cx: &mut Context, members: &Members, sender: Sender, first: &RawEndsRequest) {
+        if !members.table.is_member(&sender) {
             return cx.counters.count_drop(DropReason::UnknownSender);
         }
+        match first.instance() {
+            Some((id, _)) if !cx.handles(id) => return,
+            Some(_) => {}
+            None => cx.pass_to_all(),
+        }
+        // The requester has the end that it names.
+        let has_more = self.marks.ends_from(first.instance()).nth(first.instance().is_some().into()).is_some();
+        if has_more && let Err(reason) = cx.answer(sender, Ends { first: *first, is_alone: false }.into()) {
+            cx.counters.count_drop(reason);
+        }
+    }
+
+    /// Processes the ends of another member, and requests its older ones if one was new.
+    pub(crate) fn on_ends(&mut self, cx: &mut Context, members: &Members, sender: Sender, ends: &[RawRumorEnd]) {
+        let Some(slot) = sender.slot else { return cx.counters.count_drop(DropReason::UnknownSender) };
         // Ages are too low in a datagram that waited in the socket while this process was paused.
         if cx.phase() != Phase::Joined || self.starting || members.pauses.reads_old_datagrams(cx) {
             return;
         }
-        let Some(joined_at) = self.before_join.joined_at() else { return };
+        let mut has_news = false;
         for end in ends {
-            let last = end.last();
-            // Rumors of an origin that is up are repaired through digests instead.
-            let is_up = self.is_own(cx, last.origin, last.boot) || is_instance_up(cx, members, last.origin, last.boot);
-            if is_up || !cx.handles(last.origin) || end.age() < cx.params.rumor_retention {
-                continue;
+            if cx.handles(end.last().origin) && !self.is_own(cx, end.last().origin, end.last().boot) {
+                has_news |= self.on_end(cx, members, sender, end.last(), cx.now() - end.age());
             }
-            let published_at = cx.now() - end.age();
-            if joined_at < published_at {
-                if self.has_missed(cx, members, end) {
-                    self.give_up_to_end(cx, members, end);
+        }
+        if let (Some(oldest), true) = (ends.last(), has_news) {
+            let request = RawEndsRequest::new(Some((oldest.last().origin, oldest.last().boot)));
+            // If the outbox is full, a later round makes up for it.
+            let _queued = cx.try_push(members.table.outgoing(slot, request.into()));
+        }
+    }
+
+    /// Processes one end. Returns whether this node did not know of its rumor.
+    fn on_end(&mut self, cx: &mut Context, members: &Members, sender: Sender, last: RumorId, by: Instant) -> bool {
+        let RumorId { origin: id, boot, sequence } = last;
+        let (known, is_up) = (self.origins.find(id, boot), is_instance_up(cx, members, id, boot));
+        let mark = self.marks.get((id, boot));
+        let highest = known.map_or(mark.map_or(0, |mark| mark.sequence), |slot| self.origins.get(slot).last().sequence);
+        if sequence > highest.saturating_add(PLAUSIBLE_AHEAD) {
+            cx.note_implausible_rumor(false);
+            return false;
+        }
+        let has_expired = !is_up && cx.now().since(by) >= cx.params.rumor_retention;
+        if let Some(origin) = known {
+            if sequence <= highest && self.origins.get(origin).lacks_none() && !self.before_join.defers(origin) {
+                return false;
+            }
+            self.origins.note_shown(origin, sequence, by);
+            let is_old = !is_up && note_if_end_predates_join(self, cx, origin, sequence, by);
+            self.note_origin_change(cx, members, origin);
+            if (has_expired || is_old) && sequence > self.origins.get(origin).window.complete() {
+                self.give_up(cx, members, Step::towards(cx, &self.origins, origin, sequence));
+                return sequence > highest;
+            }
+        } else {
+            // The rumors of an origin that is up are repaired through the fingerprint.
+            let Some(from) = first_unknown(self, cx, members, last, mark, by).filter(|_| !is_up) else { return false };
+            let is_after_join =
+                |mark: Mark| mark.standing != Standing::Inherited && self.was_member_at(mark.published_by);
+            if self.before_join.is_before_join(cx, by) && !mark.is_some_and(is_after_join) {
+                let standing = mark.map_or(Standing::Inherited, |mark| mark.standing);
+                return self.marks.keep(cx, Mark::new(last, standing, by, cx.now()));
+            }
+            if has_expired {
+                let is_kept = self.marks.keep(cx, Mark::new(last, Standing::Ended, by, cx.now()));
+                if is_kept {
+                    emit_lost(&mut cx.events, &mut cx.counters, (id, boot), from, sequence);
                 }
-                continue;
+                return is_kept;
             }
-            // An older end is only passed on. All members of that time may restart before an absent one is back.
-            let is_unknown = self.origins.find(last.origin, last.boot).is_none();
-            // A newcomer's end can be too old by the retention time. Adopting it would hide a loss at this node.
-            let was_member = members.past_instances.contains(last.boot)
-                || members.table.find(last.origin).is_some_and(|slot| members.table.get(slot).boot.tag() == last.boot);
-            let may_be_owed = was_member && joined_at < published_at + cx.params.rumor_retention;
-            if is_unknown
-                && !may_be_owed
-                && last.sequence <= PLAUSIBLE_AHEAD
-                && self.forgotten.adopt(last, published_at)
-            {
-                self.end_rounds.schedule_by(cx.now() + cx.params.rumor_retention);
-                self.hasten_ends(cx, members);
+            if from <= highest {
+                self.marks.remove((id, boot));
             }
         }
+        // Another member may still have the rumors, but the sender has none.
+        self.on_digest(cx, members, sender, &digest_without_rumors(last));
+        if let Some((_, record)) = self.origins.find_mut(id, boot).filter(|(_, record)| record.last() == last) {
+            record.shown_at = record.shown_at.min(by);
+        }
+        sequence > highest
     }
+}
 
-    /// Whether the last rumor of a departed origin was neither delivered nor reported.
-    fn has_missed(&self, cx: &Context, members: &Members, end: &RawRumorEnd) -> bool {
-        let (last, published_at) = (end.last(), cx.now() - end.age());
-        if let Some(origin) = self.origins.find(last.origin, last.boot) {
-            return self.origins.get(origin).window.complete() < last.sequence;
-        }
-        match self.forgotten.watermark(last.origin, last.boot) {
-            // The origin may be unknown only because the cache of removed origins has evicted it. The margin is needed
-            // because members estimate the time of a publication differently.
-            0 => self.forgotten.dropped_until().is_none_or(|at| at + members.settle_time() < published_at),
-            watermark => watermark < last.sequence,
-        }
+/// Returns the first rumor up to `last` that this node has to account for, if there is one. The origin is not in the
+/// table, and `mark` is its mark.
+fn first_unknown(
+    rumors: &Rumors,
+    cx: &Context,
+    members: &Members,
+    last: RumorId,
+    mark: Option<Mark>,
+    by: Instant,
+) -> Option<u64> {
+    match mark {
+        // Members notice the end of an origin at slightly different times.
+        None => (!rumors.marks.may_have_dropped(by - members.settle_time())).then_some(1),
+        Some(mark) if mark.sequence < last.sequence => Some(mark.sequence + 1),
+        // The inherited end was restored with a wrong wall clock.
+        Some(mark) => (mark.standing == Standing::Inherited
+            && mark.sequence == last.sequence
+            && rumors.before_join.is_clearly_after_join(cx, by))
+        .then_some(1),
     }
+}
 
-    /// Gives up all missing rumors of a departed origin, and gossips its last sequence number to other members.
-    fn give_up_to_end(&mut self, cx: &mut Context, members: &Members, end: &RawRumorEnd) {
-        let (last, published_at) = (end.last(), cx.now() - end.age());
-        let known = self.origins.find(last.origin, last.boot);
-        let Some(origin) = known.or_else(|| self.add_origin(cx, members, (last.origin, last.boot), 0)) else { return };
-        let record = self.origins.get(origin);
-        if last.sequence > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
-            return cx.note_implausible_rumor(false);
-        }
-        let record = self.origins.get_mut(origin);
-        self.before_join.note_if_end_of_predecessor(cx, record, last.sequence);
-        record.last_published = if known.is_some() { record.last_published.max(published_at) } else { published_at };
-        record.window.note_used(last.sequence);
-        let step = Step::towards(cx, &self.origins, origin, last.sequence);
-        self.give_up(cx, members, step);
-        if step.is_last() {
-            self.remember_end(cx, members, origin);
-        }
+/// Excludes the rumors up to an end from loss reports if it is older than the join, unless this node knows better.
+fn note_if_end_predates_join(
+    rumors: &mut Rumors,
+    cx: &Context,
+    origin: OriginSlot,
+    sequence: u64,
+    by: Instant,
+) -> bool {
+    let record = rumors.origins.get(origin);
+    let has_later = record.window.complete() > record.maybe_before_join
+        && !rumors.before_join.defers(origin)
+        && rumors.was_member_at(record.last_published);
+    let is_old = rumors.before_join.is_before_join(cx, by) && record.start != Start::Known && !has_later;
+    if is_old {
+        rumors.origins.get_mut(origin).note_before_join(sequence);
     }
+    is_old
 }

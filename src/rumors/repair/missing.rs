@@ -9,14 +9,13 @@ use super::limits::{RUNS_MAX, waits_for};
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::RumorStart;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
-use crate::events::Capacity;
 use crate::members::zones::repair_lottery::RepairKind;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::rumors::origins::{
-    Cause, Gap, LossReports, RumorRequests, SequenceWindow, Start, Step, is_instance_up, settled_sum,
+    Cause, Gap, LossReports, Mark, RumorRequests, Standing, Start, Step, is_instance_up, settled_sum,
 };
 use crate::rumors::{Rumors, STEP_PAUSE};
-use crate::types::{Instant, NodeId, Phase};
+use crate::types::{Instant, NodeId, Phase, RumorId};
 use crate::wire::{Digest, RawDigest};
 
 /// Delays giving up the rumors of an origin that has died or left. Another member that also misses them counts as
@@ -29,43 +28,6 @@ const CHECKS_IN_AN_INTERVAL: u32 = 16;
 const CHECKS_AT_ONCE: usize = 64;
 
 impl Rumors {
-    /// Adds an origin to the table, and returns its slot. Its rumors up to `begin_after` count as received. If the
-    /// origin was in the table before, the sequence number that was remembered then applies instead.
-    ///
-    /// Returns `None` if there is no free slot, and counts and reports that the table is full.
-    pub(in crate::rumors) fn add_origin(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        (id, boot): (NodeId, u32),
-        begin_after: u64,
-    ) -> Option<OriginSlot> {
-        debug_assert!(cx.division.part.has(id), "the table holds only origins that this event loop handles");
-        let now = cx.now();
-        let window = SequenceWindow::starting_after(match self.forgotten.watermark(id, boot) {
-            0 => begin_after,
-            complete => complete,
-        });
-        // No rumor of this origin has arrived yet, so use a time in the distant past as a placeholder.
-        let long_ago = now - cx.params.rumor_retention;
-        let Some(slot) = self.origins.add(id, boot, window, long_ago) else {
-            cx.counters.origins_refused += 1;
-            let (used, max) = (self.origins.len(), cx.params.limits.origins);
-            cx.report_full(members.table.named(id), Capacity::Origins, (used, max));
-            return None;
-        };
-        if window.complete() > 0 {
-            self.skipped_at = now;
-            if self.forgotten.take_hearsay(id, boot) {
-                self.before_join.doubt_end(cx, members, self.origins.get(slot), slot);
-            }
-        }
-        let (used, max) = (self.origins.len(), cx.params.limits.origins);
-        cx.warn_once(Capacity::Origins, used - 1, used, max);
-        self.note_origin_change(cx, members, slot);
-        Some(slot)
-    }
-
     /// Processes the digests in a received datagram. Each shows which rumors of an origin the sender has.
     pub(crate) fn on_rumor_digests(
         &mut self,
@@ -99,7 +61,7 @@ impl Rumors {
 
     /// Compares a digest with the rumors that have arrived. If the sender has rumors that this node misses, requests
     /// them, unless another request is still open. Returns whether it has.
-    fn on_digest(&mut self, cx: &mut Context, members: &Members, sender: Sender, digest: &Digest) -> bool {
+    pub(super) fn on_digest(&mut self, cx: &mut Context, members: &Members, sender: Sender, digest: &Digest) -> bool {
         let Some(origin) = self.origin_of_digest(cx, members, digest) else { return false };
         let record = self.origins.get(origin);
         let highest = digest.complete + u64::from(digest.ahead);
@@ -114,15 +76,14 @@ impl Rumors {
             self.holes.note_shown(cx, streams, origin, sender.slot, highest);
         }
         self.note_confirmation(cx, digest);
+        self.origins.note_shown(origin, highest, cx.now());
         let record = self.origins.get_mut(origin);
-        record.window.note_used(highest);
         if self.starting {
             record.maybe_before_join = record.maybe_before_join.max(highest);
         }
         let lacking_to = supplied_after(digest);
         let skipped_to = lacking_to.min(record.maybe_before_join);
         self.skip_earlier_rumors(cx, origin, skipped_to);
-        self.note_if_before_join(cx, members, Step::towards(cx, &self.origins, origin, lacking_to));
         let has_first_missing = (lacking_to..digest.complete).contains(&self.origins.get(origin).window.complete());
         if has_first_missing {
             self.origins.get_mut(origin).loss_reports = LossReports::default();
@@ -198,16 +159,16 @@ impl Rumors {
     fn origin_of_digest(&mut self, cx: &mut Context, members: &Members, digest: &Digest) -> Option<OriginSlot> {
         let known = self.origins.find(digest.origin, digest.boot);
         let highest = digest.complete + u64::from(digest.ahead);
-        if known.is_none() && digest.kept > 0 {
-            // These rumors have not expired, so the age of their end was a wrong guess.
-            self.forgotten.drop_hearsay(digest.origin, digest.boot);
-        }
-        // An origin that was removed from the table need not be added again if none of its rumors is missing. But an
-        // origin that is up must be added, because it counts in the fingerprint that members compare.
-        let watermark = self.forgotten.watermark(digest.origin, digest.boot);
-        let is_up = || is_instance_up(cx, members, digest.origin, digest.boot);
-        let is_needless = highest == 0 || highest <= watermark && !is_up();
-        if known.is_some() || is_needless || self.is_own(cx, digest.origin, digest.boot) {
+        let is_covered = |mark: Mark| match mark.standing {
+            // An origin that is up or has rumors counts in the fingerprint, and an inherited mark does not.
+            Standing::Inherited => {
+                let counts = digest.kept > 0 || is_instance_up(cx, members, digest.origin, digest.boot);
+                highest <= mark.sequence && !counts && !self.starting
+            }
+            Standing::Up | Standing::Recent | Standing::Ended => highest <= mark.sequence,
+        };
+        let is_needless = || highest == 0 || self.marks.get((digest.origin, digest.boot)).is_some_and(is_covered);
+        if known.is_some() || is_needless() || self.is_own(cx, digest.origin, digest.boot) {
             return known;
         }
         let begin_after = match (self.starting, cx.params.rumor_start) {
@@ -215,7 +176,15 @@ impl Rumors {
             (true, RumorStart::Retained) => supplied_after(digest),
             (false, _) => 0,
         };
-        self.add_origin(cx, members, (digest.origin, digest.boot), begin_after)
+        let added = self.add_origin(cx, members, (digest.origin, digest.boot), begin_after);
+        if added.is_none() && self.starting && cx.params.rumor_start == RumorStart::Now {
+            // Without the mark, these rumors would later seem to be missing.
+            let is_up = is_instance_up(cx, members, digest.origin, digest.boot);
+            let last = RumorId { origin: digest.origin, boot: digest.boot, sequence: highest };
+            let standing = if is_up { Standing::Up } else { Standing::Ended };
+            let _is_kept = self.marks.keep(cx, Mark::new(last, standing, cx.now(), cx.now()));
+        }
+        added
     }
 
     /// Notes that a request for the missing rumors of an origin was sent to the member at `slot`. Returns the time at
@@ -284,8 +253,7 @@ impl Rumors {
     /// expired, so the next check of the origin goes on.
     pub(in crate::rumors) fn give_up(&mut self, cx: &mut Context, members: &Members, step: Step) {
         let Step { origin, end, to } = step;
-        self.before_join.lose_missing(cx, members, &mut self.origins, origin, end);
-        self.skipped_at = cx.now();
+        self.before_join.lose_missing(cx, &mut self.origins, origin, end);
         let record = self.origins.get_mut(origin);
         record.window.note_used(to);
         record.loss_reports = LossReports::default();
@@ -309,22 +277,8 @@ impl Rumors {
             return;
         }
         record.window.give_up(bits, to, |_, _| ());
-        self.note_skipped(cx, origin, to);
-    }
-
-    /// Keeps the rumors of a step from being reported as lost, if all rumors of their origin may predate the join.
-    pub(super) fn note_if_before_join(&mut self, cx: &mut Context, members: &Members, step: Step) {
-        if self.before_join.presume_old(cx, members, &mut self.origins, step) {
-            self.note_skipped(cx, step.origin, step.end);
-        }
-    }
-
-    /// Notes that the missing rumors up to `to` were given up, and delivers those that waited for them.
-    fn note_skipped(&mut self, cx: &mut Context, origin: OriginSlot, to: u64) {
-        let record = self.origins.get_mut(origin);
         record.supplied_after = record.supplied_after.max(to);
         let (after, held) = (record.window.complete(), record.held);
-        self.skipped_at = cx.now();
         if held > 0 {
             self.deliver_held(cx, origin, after);
         }
@@ -338,7 +292,9 @@ impl Rumors {
         let interval = cx.params.gossip_interval;
         let record = self.origins.get(origin);
         debug_assert!(record.gap.is_some() || record.loss_reports.is_empty());
-        if record.in_fingerprint != 0 && (record.window.has_gap() || record.in_fingerprint != settled_sum(record)) {
+        if record.in_fingerprint != 0
+            && (record.window.has_gap() || record.in_fingerprint != settled_sum(record.last()))
+        {
             self.set_in_fingerprint(now, origin, 0);
         }
         let record = self.origins.get_mut(origin);
@@ -377,11 +333,21 @@ impl Rumors {
             let Some((_, origin)) = self.next_checks.pop_due(now) else { break };
             self.check_origin(cx, members, origin, &mut drawn);
         }
-        self.end_rounds.send_due(cx, members, &mut self.forgotten);
+        self.marks.check_recent(cx, members, &self.origins);
+        if self.marks.take_news() {
+            self.end_rounds.hasten(now, members.settle_time());
+        }
+        self.end_rounds.send_due(cx, members, &self.marks);
         self.before_join.send_due_inquiries(cx, members, &self.origins);
         let next_check = self.next_checks.first().map(|(due, _)| due);
         let next_check = if self.fresh_origins.is_empty() { next_check } else { Some(now) };
-        let dues = [next_check, self.next_settling(members), self.end_rounds.due(), self.before_join.next_inquiries()];
+        let dues = [
+            next_check,
+            self.next_settling(members),
+            self.marks.due(),
+            self.end_rounds.due(),
+            self.before_join.next_inquiries(),
+        ];
         if let Some(due) = dues.into_iter().flatten().min() {
             // Origins that are due shortly after each other are checked together, so that their requests share
             // datagrams.
@@ -401,14 +367,12 @@ impl Rumors {
     ) {
         let now = cx.now();
         let Some(record) = self.origins.at(origin) else { return };
-        self.before_join.revoke_presumption(cx, members, record, origin);
         debug_assert_eq!(record.gap.is_some(), record.window.has_gap(), "`note_origin_change` follows each change");
         let next = match record.gap {
             Some(gap) if now.since(gap.since) >= cx.params.rumor_retention => {
                 // Only rumors that were known to exist when the gap was noticed are given up. Later ones may still
                 // arrive.
                 let step = Step::towards(cx, &self.origins, origin, gap.highest.get());
-                self.note_if_before_join(cx, members, step);
                 return self.give_up(cx, members, step);
             }
             Some(_) => Some(self.request_missing(cx, members, origin, drawn)),

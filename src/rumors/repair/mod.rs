@@ -8,7 +8,7 @@
 //! | `end_rounds` | when the last sequence numbers of departed origins are gossiped | `ends` |
 //!
 //! Each mechanism owns its data, and knows neither [`Rumors`] nor another mechanism. This file has the connections that
-//! are a single call. `missing`, `closing`, `digests` and `supply` work on the table of origins and on the store.
+//! are a single call. `missing`, `closing`, `digests`, `room` and `supply` work on the table of origins and on the store.
 
 pub(super) mod before_join;
 pub(super) mod closing;
@@ -19,6 +19,7 @@ pub(super) mod holes;
 mod limits;
 pub(super) mod missing;
 mod pages;
+mod room;
 mod start;
 mod supply;
 pub(super) mod walk;
@@ -33,7 +34,7 @@ use crate::wire::Writer;
 impl Rumors {
     pub(crate) fn write_start_request(
         &self,
-        cx: &mut Context,
+        cx: &Context,
         members: &Members,
         request: &StartRequest,
         writer: &mut Writer<'_>,
@@ -53,9 +54,5 @@ impl Rumors {
 
     pub(crate) fn on_holes_timer(&mut self, cx: &mut Context, members: &Members) {
         self.holes.on_timer(cx, Streams { members, origins: &self.origins, store: &self.store, arrived: self.arrived });
-    }
-
-    pub(crate) fn write_ends(&mut self, cx: &Context, writer: &mut Writer<'_>) {
-        self.end_rounds.write(cx.now(), &self.forgotten, writer);
     }
 }

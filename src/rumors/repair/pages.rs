@@ -2,9 +2,12 @@
 
 use arrayvec::ArrayVec;
 
+use super::digests::digest_without_rumors;
+use super::ends::record_of;
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
 use crate::members::Members;
+use crate::rumors::messages::rumor_ends::RawRumorEnd;
 use crate::rumors::{DIGESTS_IN_A_BURST, Rumors};
 use crate::types::{DropReason, NodeId, Phase};
 use crate::wire::{Digest, Header, Kind, RawDigest, RawRumorPage, RawRumorSync, RumorPage, SECTION_HEADER, Writer};
@@ -125,7 +128,8 @@ impl Rumors {
     }
 
     /// Writes a page: the digests of the origins with ids from `from` on, as many as fit into one datagram. The page
-    /// also names the last id that it covers.
+    /// also names the last id that it covers. The last page is followed by the newest end, so that a peer which lacks it
+    /// asks for the others.
     pub(crate) fn write_rumor_page(
         &mut self,
         cx: &mut Context,
@@ -134,10 +138,13 @@ impl Rumors {
         from: NodeId,
         writer: &mut Writer<'_>,
     ) {
-        let room = writer.remaining().saturating_sub(SECTION_HEADER + size_of::<RawRumorPage>());
+        let newest_end = self.marks.ends_from(None).next().map(|mark| record_of(cx, mark));
+        let for_end = newest_end.map_or(0, |_| SECTION_HEADER + size_of::<RawRumorEnd>());
+        let room = writer.remaining().saturating_sub(SECTION_HEADER + size_of::<RawRumorPage>() + for_end);
         let digests_max = (room / size_of::<RawDigest>()).min(usize::from(u8::MAX) - 1);
         let mut last = cx.division.part.end_of_range(from);
-        while self.origins.range(from, last).nth(digests_max).is_some() && from < last {
+        let all = |last| self.origins.range(from, last).map(drop).chain(self.marks.counted((from, 0), last).map(drop));
+        while all(last).nth(digests_max).is_some() && from < last {
             let (a, b) = (from.as_u64(), last.as_u64());
             last = NodeId::from_u64(a + (b - a) / 2);
         }
@@ -145,12 +152,20 @@ impl Rumors {
         let origins: ArrayVec<OriginSlot, { u8::MAX as usize }> = self
             .origins
             .range(from, last)
-            .take(digests_max)
             .filter(|origin| self.sends_digests_of(cx, members, *origin))
+            .take(digests_max)
             .collect();
+        for mark in self.marks.counted((from, 0), last).take(digests_max - origins.len()) {
+            let written = writer.extend(Kind::RumorPage, &RawDigest::new(&digest_without_rumors(mark.last())));
+            debug_assert!(written, "the digests were counted");
+        }
         for origin in origins {
             let written = writer.extend(Kind::RumorPage, &RawDigest::new(&self.digest_for_page(cx, origin)));
             debug_assert!(written, "the digests were counted");
+        }
+        if newest_end.is_some() && last == cx.division.part.end_of_range(from) {
+            let written = RawRumorEnd::write(writer, newest_end.into_iter());
+            debug_assert_eq!(written, 1, "room was left");
         }
     }
 
@@ -170,9 +185,10 @@ impl Rumors {
             return;
         }
         debug_assert!(cx.is_armed(Timer::RumorWalk), "no walk waits for ever");
-        let origins_before = self.origins.len();
+        let moves = |cx: &Context| cx.counters.origins_refused + cx.counters.origins_forgotten;
+        let before = (self.origins.len(), moves(cx));
         let has_requested = self.compare_digests(cx, members, sender, page.digests);
-        if self.walks.on_page(page.last(), has_requested || self.origins.len() != origins_before) {
+        if self.walks.on_page(page.last(), has_requested || (self.origins.len(), moves(cx)) != before) {
             self.request_page(cx, members);
         } else {
             self.end_walk(cx, members, true);

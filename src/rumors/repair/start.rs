@@ -23,6 +23,7 @@ impl Rumors {
         if !self.before_join.note_join(cx.now()) {
             return;
         }
+        self.hasten_ends(cx, members);
         if seed.is_some() {
             self.join_is_blurred_until = cx.now() + tolerated_delay(cx.params.gossip_interval);
         }

@@ -7,6 +7,7 @@ use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::rumors::Rumors;
+use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest};
 use crate::rumors::messages::rumor_start::RawRumorStartRequest;
 use crate::types::{DropReason, Instant};
 use crate::wire::{Kind, RawDigest, RawRumor, RawRumorIds, RumorIds, SECTION_HEADER, Writer};
@@ -66,8 +67,16 @@ impl Rumors {
             return;
         }
         for ids in wants.iter().map(RawRumorIds::get) {
-            let found = cx.handles(ids.origin).then(|| self.origins.find(ids.origin, ids.boot));
-            let Some(origin) = found.flatten() else { continue };
+            if !cx.handles(ids.origin) {
+                continue;
+            }
+            let Some(origin) = self.origins.find(ids.origin, ids.boot) else {
+                if self.marks.get((ids.origin, ids.boot)).is_some() {
+                    let ends = Ends { first: RawEndsRequest::new(Some((ids.origin, ids.boot))), is_alone: true };
+                    cx.counters.budget_held += u64::from(cx.answer(sender, ends.into()).is_err());
+                }
+                continue;
+            };
             if let Some(slot) = sender.slot {
                 self.origins.get_mut(origin).links.graft(slot);
             }
@@ -157,27 +166,21 @@ impl Rumors {
         }
     }
 
-    /// Tells a member how many rumors an origin had published when that member joined, as far as this node knows.
+    /// Tells a member how many rumors this node had published when that member joined.
     pub(crate) fn on_start_request(&self, cx: &mut Context, sender: Sender, request: &RawRumorStartRequest) {
         let (id, boot) = request.origin();
         if sender.slot.is_none() {
             return cx.counters.count_drop(DropReason::UnknownSender);
         }
-        if !cx.handles(id) {
-            return;
-        }
+        let is_own = cx.handles(id) && self.is_own(cx, id, boot);
+        let Some(own) = self.origins.find(id, boot).filter(|_| is_own) else { return };
         let at = cx.now() - request.ago();
-        let remembered = if self.is_own(cx, id, boot) { self.history.published_before(at) } else { 0 };
-        let received = match self.origins.find(id, boot) {
-            Some(origin) if self.origins.get(origin).last_published.max(self.skipped_at) < at => {
-                self.origins.get(origin).window.complete()
-            }
-            Some(origin) => self.last_stored_before(origin, at),
-            // The time of an end may be another member's guess, and too early by the retention time.
-            None if self.skipped_at < at => self.forgotten.watermark_before(id, boot, at - cx.params.rumor_retention),
-            None => 0,
+        let sequence = if self.origins.get(own).last_published < at {
+            self.origins.get(own).window.complete()
+        } else {
+            self.last_stored_before(own, at).max(self.history.published_before(at))
         };
-        if let Err(reason) = cx.answer(sender, request.answer(received.max(remembered)).into()) {
+        if let Err(reason) = cx.answer(sender, request.answer(sequence).into()) {
             cx.counters.count_drop(reason);
         }
     }

@@ -34,9 +34,7 @@ pub(super) fn found(census: &Census, judgements: &mut Judgements) -> Vec<(HostId
         }
         let Some(first) = census.members().find(|other| other.side == process.side) else { continue };
         let side = || census.members().filter(|other| other.side == process.side);
-        let excuse = side().any(|other| other.origins_full).then_some(Excuse::ROOTS_OF_FULL_ORIGIN_TABLE);
-        let rumors =
-            judgements.judge("rumor_root", root_difference("rumor", first, process, |of| of.rumor_root), excuse);
+        let rumors = judgements.judge("rumor_root", root_difference("rumor", first, process, |of| of.rumor_root), None);
         let excuse = side().any(|other| other.state_full).then_some(Excuse::ROOTS_OF_FULL_STORE);
         let state =
             judgements.judge("state_root", root_difference("state", first, process, |of| of.state_root), excuse);

@@ -37,8 +37,6 @@ pub(super) struct ProcessView {
     pub state_root: u64,
     /// Whether the process holds as many keys as it has room for.
     pub state_full: bool,
-    /// Whether the limit on origins is below the number of hosts, and the process has refused one.
-    pub origins_full: bool,
     /// The member list of the process, which includes the process itself.
     pub members: Vec<MemberRecord>,
 }
@@ -109,8 +107,6 @@ impl Census {
                 rumor_root: node.rumor_root(),
                 state_root: node.state_root(),
                 state_full: is_store_full(node),
-                origins_full: (node.params().limits.origins as usize) < world.hosts.len()
-                    && world.event_loops(host).any(|event_loop| event_loop.counters().origins_refused > 0),
                 members: node.members().map(record).collect(),
             });
         }

@@ -5,9 +5,6 @@
 //! Each rumor must arrive unchanged and in the requested order. Rumors that were published before the process became a
 //! member must not be reported as lost. If clocks have been fast or slow, nodes cannot tell on which side of the join a
 //! rumor lies that is closer to it than the clocks have drifted apart. Neither rule holds for such a rumor.
-//!
-//! Some rules are checked only if no process is ever cut off, paused or slow ([`ExactlyOnce::undisturbed`]). For
-//! example, a new process that is cut off may take a short-lived publisher for one from before its join.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,24 +84,14 @@ struct Subscriber {
     last_loss_at: Instant,
     /// The time at which the process became a member.
     joined_at: Option<Instant>,
-    /// Until this time, it takes an instance that it has never met for one from before its join.
-    new_until: Instant,
-    /// Its `rumor_retention`.
-    retention: Span,
-    /// The instances that it has reported as up, unless they had gone and their rumors had expired by then.
-    met: BTreeSet<Publisher>,
     /// The value of [`Clocks::apart`] at that time.
     apart_at_join: Span,
     /// From this time on, the process must receive each newly published rumor, or a report that the rumor is lost.
     complete_since: Option<Instant>,
     /// The time after `complete_since` for which a process that has founded a cluster apart cannot place rumors.
     founder_margin: Span,
-    /// Whether there are more publishers than its limit permits, and it has refused one.
-    has_full_origins: bool,
     /// The last time at which its small queue of events has overflowed.
     overflowed_at: Option<Instant>,
-    /// The end of the last time in which the test has cut it off, paused it or slowed it down.
-    away_until: Option<Instant>,
     /// The rumors of each publisher that the process has received or reported as lost.
     received: BTreeMap<Publisher, Received>,
     /// The events about rumors that the check has not processed yet.
@@ -135,8 +122,7 @@ impl ExactlyOnce {
         {
             self.shared_names.insert(id);
         }
-        let retention = node.params().rumor_retention;
-        let subscriber = Subscriber { started_at: at, publisher, deaf_loops: 1, retention, ..Subscriber::default() };
+        let subscriber = Subscriber { started_at: at, publisher, deaf_loops: 1, ..Subscriber::default() };
         self.subscribers.insert(host, subscriber);
     }
 
@@ -153,13 +139,6 @@ impl ExactlyOnce {
         self.drift_permille = self.drift_permille.max(u64::from(gains_ppm.unsigned_abs()).div_ceil(1_000));
     }
 
-    /// Notes that a process is cut off, paused or slow.
-    pub fn note_absence(&mut self, host: HostId, until: Instant) {
-        if let Some(subscriber) = self.subscribers.get_mut(&host) {
-            subscriber.away_until = Some(until);
-        }
-    }
-
     /// Notes that a process has died.
     pub fn crashed(&mut self, node: &Node) {
         self.members.remove(&publisher_of(node));
@@ -168,14 +147,7 @@ impl ExactlyOnce {
     /// Notes an event of a node. [`ExactlyOnce::stepped`] checks those about rumors.
     pub fn event(&mut self, host: HostId, event: &Event) {
         let Some(subscriber) = self.subscribers.get_mut(&host) else { return };
-        if let Event::Up(member) = event {
-            let publisher = (member.id, member.boot.tag());
-            let last = self.published.get(&publisher).and_then(|all| all.last());
-            let has_expired = last.is_some_and(|last| self.clocks.at.since(last.at) >= subscriber.retention);
-            if self.members.contains(&publisher) || !has_expired {
-                subscriber.met.insert(publisher);
-            }
-        } else if matches!(event, Event::Rumor(_) | Event::RumorsLost { .. } | Event::Resync { .. }) {
+        if matches!(event, Event::Rumor(_) | Event::RumorsLost { .. } | Event::Resync { .. }) {
             subscriber.events.push(*event);
         }
     }
@@ -199,8 +171,6 @@ impl ExactlyOnce {
             }
         }
         let (subscriber, limits) = (self.subscribers.get_mut(&host)?, node.params().limits());
-        subscriber.has_full_origins |=
-            node.counters().origins_refused > 0 && self.published.len() > limits.origins as usize;
         if subscriber.events.iter().any(|event| matches!(event, Event::Resync { .. }))
             && limits.events < Limits::default().events
         {
@@ -209,7 +179,6 @@ impl ExactlyOnce {
         if node.phase() == Phase::Joined {
             if subscriber.joined_at.is_none() {
                 (subscriber.joined_at, subscriber.apart_at_join) = (Some(at), self.clocks.apart);
-                subscriber.new_until = at + node.params().rumor_retention + node.settle_time();
             }
             subscriber.deaf_loops &= !(u32::from(node.hears_rumors()) << event_loop);
             if subscriber.deaf_loops == 0 && subscriber.complete_since.is_none() {
@@ -252,14 +221,8 @@ impl ExactlyOnce {
             let last = (1..=all.len() as u64).rev().find(|n| node.retained(at, id(*n)).is_some())?;
             let rumor = |n: u64| &all[n as usize - 1];
             let missing = (1..=last).rev().find(|n| rumor(*n).at >= since && !subscriber.knows(*publisher, *n));
-            let excuse = missing.map(rumor).and_then(|rumor| {
-                first_of([
-                    (Excuse::FULL_ORIGIN_TABLE, subscriber.has_full_origins),
-                    (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
-                    (Excuse::ORIGIN_GONE, !self.undisturbed && subscriber.may_overlook(*publisher, rumor)),
-                    (Excuse::ORIGIN_IS_NAMESAKE, publisher.0 == node.me().id),
-                ])
-            });
+            let is_overflowed = missing.is_some_and(|n| subscriber.overflowed_at >= Some(rumor(n).at));
+            let excuse = is_overflowed.then_some(Excuse::FULL_EVENT_QUEUE);
             let wrong = missing.map(|n| format!("has left with neither {} nor a report that it is lost", id(n)));
             judgements.judge("rumor_arrival", wrong, excuse)
         })
@@ -293,7 +256,7 @@ impl ExactlyOnce {
             return Some(format!("received {id} with another payload"));
         }
         let unreadable = payload.is_none().then(|| format!("received {id}, but cannot read it"));
-        let excuse = (!has_ample_limits(node)).then_some(Excuse::EVICTED_BEFORE_READ);
+        let excuse = (!are_ample(node.params(), self.published.len())).then_some(Excuse::EVICTED_BEFORE_READ);
         if let Some(wrong) = judgements.judge("rumor_payload", unreadable, excuse) {
             return Some(wrong);
         }
@@ -383,10 +346,7 @@ impl ExactlyOnce {
             };
             repeated.get_or_insert_with(|| format!("received a report that {} is lost, {why}", what(n)));
         }
-        let may_be_forgotten =
-            !self.members.contains(&publisher) && self.published.len() > 2 * node.params().limits().origins as usize;
-        let wrong =
-            early.or(judgements.judge("one_outcome", repeated, may_be_forgotten.then_some(Excuse::END_FORGOTTEN)));
+        let wrong = early.or(judgements.judge("one_outcome", repeated, None));
         // If the origin seems dead, a node believes the members that cannot supply a rumor. A newcomer is one of them.
         let is_misled = has_newcomer && seems_dead && needless.is_none();
         if retained && self.members.contains(&publisher) {
@@ -395,7 +355,7 @@ impl ExactlyOnce {
             });
         }
         let excuse = first_of([
-            (Excuse::SMALL_RUMOR_STORE, !has_ample_limits(node)),
+            (Excuse::SMALL_RUMOR_STORE, !are_ample(node.params(), self.published.len())),
             (Excuse::ORIGIN_SEEMS_DEAD, is_misled),
             (Excuse::LOSS_AT_LEAVE, node.phase() == Phase::Left),
         ]);
@@ -406,7 +366,6 @@ impl ExactlyOnce {
     /// A rumor of a publisher that has gone is demanded only if some member has received it.
     pub fn missing<O: Observer>(&self, world: &World<O>, judgements: &mut Judgements) -> Vec<(HostId, String)> {
         let census = Census::take(world);
-        let is_any_full = self.subscribers.values().any(|one| one.has_full_origins);
         let mut all = Vec::new();
         for process in census.members() {
             let Some(subscriber) = self.subscribers.get(&process.host) else { continue };
@@ -419,9 +378,6 @@ impl ExactlyOnce {
                 let is_origin =
                     |other: &ProcessView| (other.id, other.boot.tag()) == *publisher && other.side == process.side;
                 let runs = census.members().any(is_origin);
-                let is_gone = !runs && !self.undisturbed;
-                let zone = |host| world.node(host).map(|node| node.me().zone);
-                let is_far = census.members().any(|other| is_origin(other) && zone(other.host) != zone(process.host));
                 let is_missing = |(n, rumor): &(u64, &Published)| {
                     rumor.at >= since
                         && !subscriber.knows(*publisher, *n)
@@ -431,12 +387,7 @@ impl ExactlyOnce {
                     first_of([
                         (Excuse::RUMOR_AT_FOUNDING, rumor.at < since + subscriber.founder_margin),
                         (Excuse::RUMOR_AT_JOIN_WITH_DRIFT, rumor.at < undrifted),
-                        (Excuse::FULL_ORIGIN_TABLE, subscriber.has_full_origins),
                         (Excuse::FULL_EVENT_QUEUE, subscriber.overflowed_at >= Some(rumor.at)),
-                        (Excuse::ORIGIN_GONE, is_gone && subscriber.may_overlook(*publisher, rumor)),
-                        (Excuse::ORIGIN_IS_NAMESAKE, is_gone && publisher.0 == process.id),
-                        (Excuse::FULL_ORIGIN_TABLE_OF_BRIDGE, is_far && is_any_full),
-                        (Excuse::FULL_ORIGIN_TABLE_OF_PEER, is_any_full && subscriber.away_until >= Some(rumor.at)),
                     ])
                 };
                 // An excuse for a later rumor holds for the earlier ones too.
@@ -468,7 +419,6 @@ impl ExactlyOnce {
         }
         let retention = params.rumor_retention.permille(1_000_u64.saturating_sub(self.drift_permille));
         let subscribers = || members.iter().filter_map(|host| Some((*host, self.subscribers.get(host)?)));
-        let has_full_origins = subscribers().any(|(_, one)| one.has_full_origins);
         for (publisher, published) in &self.published {
             let judged = self.judged.entry(*publisher).or_default();
             let due = published[*judged..].iter().take_while(|rumor| now.since(rumor.at) >= within);
@@ -487,8 +437,7 @@ impl ExactlyOnce {
                         earlier.is_some_and(|earlier| earlier.at >= one.started_at) && !one.knows(*publisher, n - 1);
                     let excuse = first_of([
                         (Excuse::HELD_BACK_FOR_ORDER, may_wait),
-                        (Excuse::EVICTED_BEFORE_REPAIR, !are_ample(params)),
-                        (Excuse::NO_ROOM_FOR_ORIGIN, has_full_origins),
+                        (Excuse::EVICTED_BEFORE_REPAIR, !are_ample(params, self.published.len())),
                         (Excuse::REPAIRED_INTO_FULL_QUEUE, one.overflowed_at >= Some(rumor.at)),
                     ]);
                     let is_fine = holds(one) || one.knows(*publisher, n) && one.last_loss_at < together_since;
@@ -526,11 +475,6 @@ impl Subscriber {
         self.joined_at.is_none_or(|joined_at| rumor.at + margin < joined_at)
     }
 
-    /// Returns whether a rumor is from the first moments of this process, and from an instance that it has never met.
-    fn may_overlook(&self, publisher: Publisher, rumor: &Published) -> bool {
-        rumor.at < self.new_until && !self.met.contains(&publisher)
-    }
-
     fn has_delivered(&self, publisher: Publisher, n: u64) -> bool {
         self.received.get(&publisher).is_some_and(|received| received.delivered.contains(&n))
     }
@@ -548,11 +492,6 @@ fn publisher_of(node: &Node) -> Publisher {
     (node.me().id, node.me().boot.tag())
 }
 
-/// Returns whether a node has enough room for rumors: no test publishes so many that such a node drops one early.
-fn has_ample_limits(node: &Node) -> bool {
-    are_ample(node.params())
-}
-
 /// Returns the time within which a member gets a rumor that it has missed: it meets a member of each other zone, and
 /// compares its rumors several times.
 fn repaired_within(params: &Params, members: u32) -> Span {
@@ -560,7 +499,11 @@ fn repaired_within(params: &Params, members: u32) -> Span {
     contact + params.probe_interval * 4 + spreading_time(params, members) * 12
 }
 
-fn are_ample(params: &Params) -> bool {
+/// Returns whether a node has enough room for rumors: no test publishes so many that such a node drops one early.
+fn are_ample(params: &Params, publishers: usize) -> bool {
     let limits = params.limits();
-    limits.rumors >= 4_096 && limits.rumor_window >= 4_096 && limits.rumor_bytes >= 1 << 20
+    limits.rumors >= 4_096
+        && limits.rumor_window >= 4_096
+        && limits.rumor_bytes >= 1 << 20
+        && limits.origins as usize >= publishers
 }

@@ -80,20 +80,8 @@ excuses! {
     /// A member holds three times `limits.state_keys`, so it can neither close nor supply the gap before an attribute.
     VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md#the-view",
 
-    /// More processes have published than `limits.origins` permits.
-    FULL_ORIGIN_TABLE = "full_origin_table" for "rumor_arrival" in "agent.md#changing-a-setting",
-    /// The same at another member, and the rumor is from another zone.
-    FULL_ORIGIN_TABLE_OF_BRIDGE = "full_origin_table_of_bridge" for "rumor_arrival" in "guide.md#messages-to-all",
-    /// The same at another member, and this process was cut off, paused or slow since the publication. Only the origin may then know of the rumor.
-    FULL_ORIGIN_TABLE_OF_PEER = "full_origin_table_of_peer" for "rumor_arrival" in "guide.md#messages-to-all",
-    /// The same, for the fingerprints of rumors.
-    ROOTS_OF_FULL_ORIGIN_TABLE = "roots_of_full_origin_table" for "rumor_root" in "agent.md#changing-a-setting",
     /// A small queue of events has overflowed since the publication, and the node has said so.
     FULL_EVENT_QUEUE = "full_event_queue" for "rumor_arrival" in "guide.md#messages-to-all",
-    /// The origin has gone, the process has never met it, and had joined less than `rumor_retention` before the rumor.
-    ORIGIN_GONE = "origin_gone" for "rumor_arrival" in "protocol.md#rumors-from-before-the-join",
-    /// The origin has gone, and had the name of the process.
-    ORIGIN_IS_NAMESAKE = "origin_is_namesake" for "rumor_arrival" in "protocol.md#rumors-from-before-the-join",
     /// The rumor was published within two gossip intervals after the process founded a cluster apart.
     RUMOR_AT_FOUNDING = "rumor_at_founding" for "rumor_arrival" in "protocol.md#rumors-from-before-the-join",
     /// The rumor is closer to the join than fast or slow clocks have drifted apart since.
@@ -106,14 +94,10 @@ excuses! {
     ORIGIN_SEEMS_DEAD = "origin_seems_dead" for "loss_report" in "protocol.md#missing-rumors",
     /// The process was told to leave, and has left while the rumor was missing.
     LOSS_AT_LEAVE = "loss_at_leave" for "loss_report" in "protocol.md#7-refuting-and-leaving",
-    /// The origin has gone, and more than twice `limits.origins` processes have published.
-    END_FORGOTTEN = "end_forgotten" for "one_outcome" in "guide.md#messages-to-all",
     /// The process lacks the rumor before this one, which is judged by itself.
     HELD_BACK_FOR_ORDER = "held_back_for_order" for "rumor_repaired" in "guide.md#messages-to-all",
     /// The limits for rumors are small, so that members evict rumors early.
     EVICTED_BEFORE_REPAIR = "evicted_before_repair" for "rumor_repaired" in "guide.md#messages-to-all",
-    /// More processes have published than `limits.origins` permits, and a member has refused one.
-    NO_ROOM_FOR_ORIGIN = "no_room_for_origin" for "rumor_repaired" in "guide.md#messages-to-all",
     /// A small queue of events has overflowed since the publication, and the node has said so.
     REPAIRED_INTO_FULL_QUEUE = "repaired_into_full_queue" for "rumor_repaired" in "guide.md#messages-to-all",
     /// The rumor is closer to the start than fast or slow clocks may have drifted apart since.

@@ -68,7 +68,6 @@ fn in_changed(change: impl FnOnce(&mut [ProcessView; 3])) -> Vec<Check> {
         rumor_root: 9,
         state_root: 5,
         state_full: false,
-        origins_full: false,
         members: (0..3).map(record).collect(),
     };
     let mut all = [0, 1, 2].map(process);

@@ -33,12 +33,6 @@ impl<O: ?Sized> World<O> {
         self.hosts[host.index()].node.as_deref()
     }
 
-    /// Returns the node of each event loop of a host.
-    pub(in crate::sim) fn event_loops(&self, host: HostId) -> impl Iterator<Item = &Node> {
-        let others = self.hosts[host.index()].rumor_loops.iter().flat_map(|loops| &loops.nodes);
-        self.node(host).into_iter().chain(others)
-    }
-
     /// Returns the address of a host.
     #[must_use]
     pub fn addr(&self, host: HostId) -> SocketAddr {

@@ -11,8 +11,6 @@ const SPARE_RUNS: usize = 64;
 /// How often a node asks whether lost rumors predate its join, once in each settle time. If no answer
 /// comes, it reports them as lost.
 const QUESTIONS_MAX: u8 = u8::MAX;
-/// After this many requests without an answer of the origin, other members are asked too.
-const QUESTIONS_TO_ORIGIN_ALONE: u8 = 8;
 /// Lost rumors that may predate the join are reported after this many successive failures to ask their origin.
 const ABSENCES_MAX: u8 = 8;
 
@@ -46,11 +44,6 @@ impl Inquiry {
     /// Whether the retries are used up. `can_answer` is set if the origin is up.
     pub const fn is_over(&self, can_answer: bool) -> bool {
         self.questions == QUESTIONS_MAX || !can_answer && self.absences == ABSENCES_MAX
-    }
-
-    /// Whether the next request goes to the origin, and not to another member.
-    pub const fn is_turn_of_origin(&self) -> bool {
-        self.questions < QUESTIONS_TO_ORIGIN_ALONE || self.questions.is_multiple_of(2)
     }
 
     /// Counts a retry. While the origin can answer, only a request that was sent counts.
@@ -161,19 +154,17 @@ mod tests {
     #[test]
     fn an_inquiry_ends_after_many_requests_or_few_absences() {
         let (sent, unsent, absent) = ((true, true), (true, false), (false, true));
-        for (retries, is_over, is_turn_of_origin, reason) in [
-            (&[(7, sent)][..], false, true, "the origin alone is asked at first"),
-            (&[(9, sent)], false, false, "then every other request goes to a witness"),
-            (&[(254, sent), (300, unsent)], false, true, "a request that was not sent does not count"),
-            (&[(255, sent)], true, false, "all requests are used up"),
-            (&[(7, absent), (1, unsent), (7, absent)], false, true, "only successive absences count"),
-            (&[(8, absent)], true, true, "the origin stays away"),
+        for (retries, is_over, reason) in [
+            (&[(254, sent), (300, unsent)][..], false, "a request that was not sent does not count"),
+            (&[(255, sent)], true, "all requests are used up"),
+            (&[(7, absent), (1, unsent), (7, absent)], false, "only successive absences count"),
+            (&[(8, absent)], true, "the origin stays away"),
         ] {
             let mut inquiry = Inquiry { origin: OriginSlot::new(0), questions: 0, answered: 0, absences: 0 };
             for &(times, (can_answer, is_sent)) in retries {
                 (0..times).for_each(|_| inquiry.note_retry(can_answer, is_sent));
             }
-            assert_eq!((inquiry.is_over(false), inquiry.is_turn_of_origin()), (is_over, is_turn_of_origin), "{reason}");
+            assert_eq!(inquiry.is_over(false), is_over, "{reason}");
         }
     }
 

@@ -3,17 +3,15 @@
 //! The first digest exchange of a new member (`start`) shows only the rumors that one peer knows. Older rumors may turn
 //! up at any later time, for example when a partition heals. So before a node gives up the first rumors of an origin,
 //! it sends a *start request*: how many rumors had the origin published when this node joined? The origin knows that.
-//! Other members estimate it from the rumors that they have received. If the answer is late, the rumors are given up,
-//! but the loss report is deferred (`losses`).
+//! If the answer is late, the rumors are given up, but the loss report is deferred (`losses`). If the origin has gone,
+//! only the age of one of its rumors or of its end can tell. In doubt, rumors are reported.
 
 mod deferred_losses;
 pub(in crate::rumors) mod losses;
-mod presumed_old;
 pub(super) mod requests;
 pub(super) mod time;
 
 use self::deferred_losses::DeferredLosses;
-use self::presumed_old::PresumedOld;
 use self::time::JoinTime;
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::Context;
@@ -41,7 +39,6 @@ pub(in crate::rumors) struct BeforeJoin {
     /// Whether a peer's header has shown that rumors exist, while this node was learning which ones predate its join.
     others_have_rumors: bool,
     deferred: DeferredLosses,
-    presumed_old: PresumedOld,
     /// When this node next asks whether the lost rumors in `deferred` predate its join. `None` if there are none.
     next_inquiries: Option<Instant>,
 }
@@ -49,8 +46,7 @@ pub(in crate::rumors) struct BeforeJoin {
 impl BeforeJoin {
     /// Creates the state of a node that has not joined, for a table of `origins` origins.
     pub fn new(origins: usize) -> Self {
-        let (deferred, presumed_old) = (DeferredLosses::new(origins), PresumedOld::default());
-        Self { joined: None, others_have_rumors: false, deferred, presumed_old, next_inquiries: None }
+        Self { joined: None, others_have_rumors: false, deferred: DeferredLosses::new(origins), next_inquiries: None }
     }
 
     /// Returns the number of bytes that [`BeforeJoin::new`] allocates.
@@ -113,7 +109,7 @@ impl BeforeJoin {
             return true;
         }
         if awaits_start(cx, members, record) {
-            origins.get_mut(origin).window.note_used(sequence);
+            origins.note_shown(origin, sequence, published_at);
             return false;
         }
         origins.get_mut(origin).end_wait_for_start();
@@ -139,42 +135,11 @@ impl BeforeJoin {
         self.joined.is_none_or(|joined| joined.is_after(cx.now(), cx.params.gossip_interval, published_at))
     }
 
-    /// Keeps the rumors up to `end` from being reported as lost, if another instance with this node's name published
-    /// them. Does nothing if a rumor of that instance from after the join has arrived. The age that was gossiped with
-    /// `end` is ignored, because it may be a guess.
-    pub fn note_if_end_of_predecessor(&self, cx: &Context, record: &mut Origin, end: u64) {
-        let has_none = record.window.complete() <= record.maybe_before_join && record.retained == 0;
-        if is_predecessor(cx, record) && (has_none || self.joined_at().is_some_and(|at| record.last_published < at)) {
-            record.note_before_join(end);
-        }
-    }
-
-    /// Whether all rumors of an origin may have been published before this node joined.
-    ///
-    /// Once an origin has died or left, members stop sending digests of it when its last rumor is older than the
-    /// retention time. They do not all stop at the same moment. So a node may first learn of such an origin after it
-    /// has joined, from a member that still sends digests of it.
-    ///
-    /// Returns `false` in these cases:
-    /// - A rumor has arrived that the origin published after this node joined.
-    /// - The origin may have been a member together with this node: see [`may_have_been_member`].
-    /// - The gap is recent. The origin may be a new member that this node has not heard of yet.
-    /// - The gap appeared more than the retention time and one spreading time after the join. By then, no member sends
-    ///   digests of origins that left before the join.
-    fn may_predate_join(&self, cx: &Context, members: &Members, record: &Origin) -> bool {
-        let now = cx.now();
-        let settle = members.settle_time();
-        let digests_end = cx.params.rumor_retention + settle;
-        let Some(gap) = record.gap else { return false };
-        let joined_lately = self.joined_at().is_none_or(|joined_at| gap.since.since(joined_at) < digests_end);
-        // True if `last_arrival` is still the placeholder that `add_origin` has set.
-        let has_none = record.window.complete() == 0 && record.last_arrival + cx.params.rumor_retention <= gap.since;
-        let all_are_old = has_none || self.joined_at().is_some_and(|at| record.last_published < at);
-        let missing_for_long = now.since(gap.since) >= settle;
-        was_replaced(cx, members, record)
-            || all_are_old
-                && (is_predecessor(cx, record)
-                    || joined_lately && missing_for_long && !may_have_been_member(members, record))
+    /// Whether a rumor was published after this node joined, however the clocks have drifted.
+    pub fn is_clearly_after_join(&self, cx: &Context, published_at: Instant) -> bool {
+        self.joined.is_some_and(|joined| {
+            cx.now().since(published_at) + joined.clock_error(cx.now()) < cx.now().since(joined.0)
+        })
     }
 }
 
@@ -194,30 +159,6 @@ pub(super) fn awaits_start(cx: &Context, members: &Members, record: &Origin) -> 
 /// Returns the member slot of an origin, if it is another member that is up. It can say which rumors predate a join.
 fn answering_slot(cx: &Context, members: &Members, record: &Origin) -> Option<MemberSlot> {
     members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT && record.is_up(cx, members))
-}
-
-/// Whether an origin is another instance with this node's name. Barring a name conflict, that instance ended before
-/// this node joined.
-fn is_predecessor(cx: &Context, record: &Origin) -> bool {
-    record.id == cx.me.id && record.boot != cx.me.boot.tag()
-}
-
-/// Whether an origin is an earlier instance of this node, and the member tables confirm that this node has succeeded
-/// it. This overrides the ages of its rumors, which are too low if a paused member has forwarded them.
-fn was_replaced(cx: &Context, members: &Members, record: &Origin) -> bool {
-    is_predecessor(cx, record) && members.join.names.has_succeeded()
-}
-
-/// Whether the member table holds this instance of an origin, or may have held it.
-///
-/// If too many instances have left the table to remember them all, every instance of a known member is assumed to have
-/// been in it. It is better to report rumors from before the join as lost than to lose later ones silently.
-fn may_have_been_member(members: &Members, record: &Origin) -> bool {
-    let slot = members.table.find(record.id).filter(|slot| *slot != LOCAL_SLOT);
-    let is_known = || slot.is_some() || members.forgotten.get(record.id).is_some();
-    slot.is_some_and(|slot| members.table.get(slot).boot.tag() == record.boot)
-        || members.past_instances.contains(record.boot)
-        || members.past_instances.is_full() && is_known()
 }
 
 #[cfg(test)]

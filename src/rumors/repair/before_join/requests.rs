@@ -1,17 +1,15 @@
 //! Sends start requests, and processes their answers. `supply` answers those of other members.
 
-use core::num::NonZeroU64;
-
-use super::BeforeJoin;
 use super::time::tolerated_delay;
+use super::{BeforeJoin, answering_slot};
 use crate::bounded::{MemberSlot, OriginSlot};
-use crate::context::{Context, Sender};
-use crate::members::{LOCAL_SLOT, Members};
+use crate::context::{Context, Message, Sender};
+use crate::members::Members;
 use crate::rumors::messages::rumor_start::{RawRumorStart, RawRumorStartRequest, StartRequest};
 use crate::rumors::origins::{Origins, Start};
 use crate::rumors::repair::limits::waits_for;
 use crate::types::Span;
-use crate::wire::{Digest, Kind, RawRumorIds, RumorIds, Writer};
+use crate::wire::{Digest, Writer};
 
 /// After each this many requests without a timely answer, a node waits one more ack timeout for the next answer.
 const QUESTIONS_PER_PATIENCE: u8 = 16;
@@ -21,8 +19,8 @@ fn usual_patience(cx: &Context, members: &Members, slot: MemberSlot) -> Span {
     members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip)
 }
 
-/// Asks the member at `slot` which rumors of an origin predate this node's join, because its digest shows that it
-/// lacks the first missing one. Asks the origin too, if it is up.
+/// Asks an origin which of its rumors predate this node's join, because the digest of the member at `slot` lacks the first
+/// missing one. Also requests the first rumor that this member can supply: its age may give the answer.
 pub fn ask_for_start(
     cx: &mut Context,
     members: &Members,
@@ -31,37 +29,27 @@ pub fn ask_for_start(
     slot: MemberSlot,
     digest: &Digest,
 ) {
-    let record = origins.get(origin);
-    let supplied_after = if digest.kept > 0 { digest.complete.checked_sub(u64::from(digest.kept)) } else { None };
-    let request = StartRequest { origin, receiver: slot, supplied_after: supplied_after.and_then(NonZeroU64::new) };
     // If the outbox is full, the next digest causes another request.
-    let _queued = cx.try_push(members.table.outgoing(slot, request.into()));
-    if !record.is_up(cx, members) {
-        return;
+    if let Some(receiver) = answering_slot(cx, members, origins.get(origin)) {
+        let _queued = cx.try_push(members.table.outgoing(receiver, StartRequest { origin, receiver }.into()));
     }
-    let of_origin = members.table.find(record.id).filter(|other| *other != slot && *other != LOCAL_SLOT);
-    if let Some(receiver) = of_origin {
-        let request = StartRequest { origin, receiver, supplied_after: None };
-        let _queued = cx.try_push(members.table.outgoing(receiver, request.into()));
+    if digest.kept > 0 {
+        let base = digest.complete.saturating_sub(u64::from(digest.kept));
+        let _queued = cx.try_push(members.table.outgoing(slot, Message::StreamWants { origin, base, which: 1 }));
     }
 }
 
 impl BeforeJoin {
-    /// Writes a [`RawRumorStartRequest`]. Also requests the first rumor that the receiver can supply: its age may give
-    /// the answer.
+    /// Writes a [`RawRumorStartRequest`].
     pub fn write_request(
         &self,
-        cx: &mut Context,
+        cx: &Context,
         members: &Members,
         origins: &Origins,
         request: &StartRequest,
         writer: &mut Writer<'_>,
     ) {
         let (Some(record), Some(joined)) = (origins.at(request.origin), self.joined) else { return };
-        if let Some(base) = request.supplied_after {
-            let ids = RumorIds { origin: record.id, boot: record.boot, base: base.get(), which: 1 };
-            cx.put(writer, Kind::RumorWants, &RawRumorIds::new(&ids));
-        }
         // The request names a relative time, which gets later while it travels. So if this node will wait long for the
         // answer, it names a time before the join.
         let slot = request.receiver;
@@ -74,7 +62,7 @@ impl BeforeJoin {
         debug_assert!(written, "the datagram is nearly empty");
     }
 
-    /// Processes the answer to a [`RawRumorStartRequest`]. Only the answer of the origin itself is final.
+    /// Processes an origin's answer to a [`RawRumorStartRequest`].
     pub fn on_answer(
         &mut self,
         cx: &mut Context,
@@ -85,7 +73,8 @@ impl BeforeJoin {
     ) {
         let (id, boot) = answer.request().origin();
         let (Some(slot), Some(joined)) = (sender.slot, self.joined) else { return };
-        let Some(origin) = cx.handles(id).then(|| origins.find(id, boot)).flatten() else { return };
+        let is_of_origin = (sender.id, sender.boot.tag()) == (id, boot) && cx.handles(id);
+        let Some(origin) = origins.find(id, boot).filter(|_| is_of_origin) else { return };
         if !joined.fits_answer(cx.now(), cx.params.gossip_interval, answer.request().ago()) {
             cx.counters.late_answers += 1;
             return;
@@ -93,9 +82,6 @@ impl BeforeJoin {
         let record = origins.get_mut(origin);
         if record.start != Start::Known || self.deferred.has(origin) {
             record.note_before_join(answer.sequence());
-        }
-        if (sender.id, sender.boot.tag()) != (id, boot) {
-            return;
         }
         // If the earlier requests were lost and not slow, this one has named a time long before the join.
         let is_too_early = answer.request().ago() > joined.elapsed(cx.now()) + usual_patience(cx, members, slot);

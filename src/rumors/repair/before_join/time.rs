@@ -17,7 +17,7 @@ pub(super) struct JoinTime(pub Instant);
 impl JoinTime {
     /// Returns the maximum drift of another member's clock since the join. A rumor counts as published before the join
     /// only if it precedes the join by more than this, so that no real loss goes unreported.
-    fn clock_error(self, now: Instant) -> Span {
+    pub fn clock_error(self, now: Instant) -> Span {
         now.since(self.0) / CLOCK_RATE_PART
     }
 

@@ -118,13 +118,6 @@ impl Conditions {
         self.cut_between.get(&(a.min(b), a.max(b))).is_some_and(|last| last.since(at))
     }
 
-    /// Returns the hosts that have a cut link, or whose process does not run normally.
-    pub fn absent_hosts(&self, world: &CheckedWorld) -> BTreeSet<HostId> {
-        let running: BTreeSet<HostId> = world.running().map(|(host, _)| host).collect();
-        let cut_off = self.cut_from.keys().flat_map(|(a, b)| [*a, *b]);
-        world.hosts().filter(|host| !running.contains(host)).chain(cut_off).collect()
-    }
-
     /// Notes what the test has done to the world.
     pub fn note_changes(&mut self, world: &CheckedWorld) {
         let now = world.now();

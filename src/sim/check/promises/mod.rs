@@ -210,9 +210,6 @@ impl Promises {
         self.conditions.note_changes(world);
         let until = self.conditions.disturbed_until(world, end);
         world.observer.0.note_disturbance(Disturbance::until(until));
-        for host in self.conditions.absent_hosts(world) {
-            world.observer.0.exactly_once.note_absence(host, end);
-        }
         self.names.look(world, &self.conditions);
         loop {
             self.judge_happenings(world);

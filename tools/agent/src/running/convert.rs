@@ -24,7 +24,6 @@ pub fn refused(error: CommandError) -> Failure {
             | Refusal::BehindFold
             | Refusal::PayloadTooLong { .. }
             | Refusal::RumorsWait { .. }
-            | Refusal::TooManyOrigins { .. }
             | Refusal::TooManyTopics { .. }
             | Refusal::NotANumber
             | Refusal::TooManyAverages { .. }
