@@ -185,3 +185,35 @@ fn the_unsets_of_a_running_writer_leave_no_trace() {
     assert!(hosts.iter().all(|host| world.node(*host).expect("it runs").state_used().0 < KEYS));
     assert_eq!(dropped(&world, &hosts), [""; 0]);
 }
+
+/// The others go on folding what had ended before the cut, in several steps, as an earlier absence expires.
+#[test]
+fn a_short_absence_among_steady_crashes_loses_nothing() {
+    let params = params(40, 160, 256);
+    let (mut world, servers) = with_folders(8, 5, params.clone());
+    let away = servers[4];
+    for nth in 0..120 {
+        let seeds = [world.addr(servers[nth % 3])];
+        let job = world.start(&Spec::new(&format!("job{nth}"), params.clone()), &seeds).expect("a good name");
+        until_ready(&mut world, &[job]);
+        ["kept", "unset"].iter().for_each(|key| add(&mut world, job, key, 1));
+        world.run_for(Span::secs(1));
+        if nth % 5 == 0 {
+            world.crash(job, Death::Refusing);
+        } else {
+            world.leave(job).expect("it is a member");
+        }
+        if nth == 80 {
+            world.network.partition(&[&[away]]);
+            add(&mut world, away, "kept", 1_000);
+            world.write_shared(away, op("unset", SharedOp::Unset)).expect("it is a member");
+        } else if nth == 100 {
+            assert!(checkpoints(&world, servers[0]) > checkpoints(&world, away), "it misses a fold");
+            world.network.heal();
+        }
+    }
+    world.run_for(Span::secs(20));
+    all_see(&world, &servers, "kept", "1120");
+    all_see(&world, &servers, "unset", "39");
+    assert_eq!(dropped(&world, &servers), [""; 0]);
+}

@@ -24,7 +24,7 @@ fn lose(world: &mut Cluster, is_lost: impl Fn(&Passing<'_>) -> bool + Send + 'st
     world.meddle(Some(Box::new(move |passing| if is_lost(passing) { Fate::Drop } else { Fate::Pass })));
 }
 
-/// Returns members in the order of their ids, so the first one leads folds. Former processes have added 8 to `n`.
+/// Returns members in the order of their ids, so the first one wins against other leaders. Former processes have added 8 to `n`.
 fn with_former_writers<const N: usize>(seed: u64) -> (Cluster, [HostId; N]) {
     let (mut world, mut hosts) = small_stores(seed, N as u32);
     hosts.sort_by_key(|host| world.id(*host));
@@ -88,7 +88,25 @@ fn a_write_outlives_a_writer_that_has_not_voted() {
     }
 }
 
-/// At each moment two hosts are off, but still count as up. So no proposal gets the votes of all who were asked.
+/// Only C gets the last write of a process, and cannot pass it on.
+#[test]
+fn a_member_with_other_logs_holds_up_the_fold_and_is_named() {
+    let (mut world, hosts @ [a, b, c]) = with_former_writers(1);
+    add(&mut world, b, "n", 0);
+    world.run_for(Span::secs(1));
+    lose(&mut world, move |passing| passing.has(Kind::StatePage) && (passing.from == c || passing.to == Some(a)));
+    add(&mut world, b, "n", 1_000);
+    world.run_until(VOTING, |world| seen(world, c, "n") == "1008").expect("C gets the write");
+    lose(&mut world, move |passing| passing.from == c && passing.has(Kind::StatePage));
+    restart(&mut world, b, a);
+    fill(&mut world, a);
+    world.run_for(Span::secs(15));
+    let folding = world.node(a).expect("it runs").folding();
+    assert_eq!((folding.checkpoints, folding.waits_for), (0, Some(world.id(c))));
+    expect_nothing_dropped(&mut world, &hosts);
+}
+
+/// At each moment two hosts are off, but still count as up. So the leader never reaches all of them at once.
 #[test]
 fn a_fold_succeeds_while_restarts_overlap() {
     for seed in 1..=3 {

@@ -26,7 +26,7 @@ impl Body<'_> for KeysKept {
 }
 
 impl Members {
-    /// Notes that a member has left with unconfirmed shared keys on its disk, so that their compaction waits for it.
+    /// Notes that a member has left with unconfirmed shared keys on its disk, so that it counts as absent.
     pub(crate) fn on_keys_kept(&mut self, cx: &Context, sender: Sender) {
         if sender.slot.is_some_and(|slot| self.table.get(slot).state == State::Left) {
             self.absences.note_keys_kept(cx, sender.id);

@@ -16,7 +16,7 @@ use crate::types::BootId;
 
 /// A fold begins when this much of a limit is used. `docs/keys.md`, `docs/monitoring.md` and `docs/protocol.md` say so.
 const FOLD_AT_PERCENT: u64 = 75;
-/// A compaction must free at least one in this many entries, unless writes are being refused.
+/// A fold must free at least one in this many entries, unless writes are being refused.
 const GAIN_PART: u32 = 16;
 /// The number of logs among which one is chosen for eviction.
 const EVICTION_SAMPLE: usize = 64;

@@ -21,7 +21,7 @@ use snapshot_pages::Copier;
 pub(crate) struct Ticket(u64);
 
 impl States {
-    /// Whether a member or a vote waits for the next snapshot.
+    /// Whether a member waits for the next snapshot.
     pub(crate) fn is_snapshot_awaited(&self) -> bool {
         self.kept.as_ref().is_some_and(|kept| kept.is_awaited())
     }
