@@ -105,3 +105,13 @@ fn thousands_of_empty_logs_leave_room_for_writes() {
     assert_eq!(net.node(0).state_used().0, 0, "they take no entries");
     net.write(0, durable("k", "v"));
 }
+
+#[test]
+fn an_overfull_store_opens_whole() {
+    let limits = Limits { state_keys: 16, ..Limits::for_members(4) };
+    let mut net = Net::new([Setup::of(0).with_limits(&limits)]).started();
+    let keys: Vec<String> = (0..3 * limits.state_keys).map(|nth| format!("k{nth}")).collect();
+    let entries: Vec<Entry<'_>> = (1..).zip(&keys).map(|(version, key)| (version, &key[..], Some("v"))).collect();
+    start(&mut net, 0, &[(1, keys.len() as u64, &entries)]);
+    assert!(keys.iter().all(|key| attribute(net.node(0), START, "n2", key).is_some()));
+}

@@ -19,6 +19,9 @@ use crate::wire::{Draft, Nature, RawSequence, StateEntry, StateHead, StatePage, 
 /// had any, and one listing must hold all its logs.
 const EMPTY_LOGS_OF_OWNER: usize = 16;
 
+/// A store of format 1 holds up to this many entries for each key of `limits.state_keys`.
+const ENTRIES_PER_KEY: usize = 3;
+
 /// An entry, with the wall clock to which its age refers.
 type Timed<'a> = (StateEntry<'a>, U64);
 
@@ -34,11 +37,16 @@ struct OldLog<'a> {
 
 /// Returns the records that replace those of a snapshot with its additions, or `None` if it has the present format.
 pub(crate) fn convert(snapshot: &[u8]) -> Result<Option<Vec<u8>>, RestoreError> {
-    let (mut is_old, mut logs_max) = (false, 0);
+    let (mut is_old, mut logs_max, mut free_entries) = (false, 0, 0_isize);
     crate::snapshot::read(snapshot, |record| {
         if record.kind == Kind::Begin {
             let [keys, _, _, owners] = record.fields::<RawBegin>()?.limits.map(|limit| limit.get() as usize);
             (is_old, logs_max) = (record.body.len() == size_of::<RawBegin>(), keys.max(owners) / 2);
+            free_entries = (ENTRIES_PER_KEY * keys).cast_signed();
+        } else if record.kind == Kind::Page {
+            free_entries -= record.body.first().map_or(0, |count| isize::from(*count) - 1);
+        } else if record.kind == Kind::Removal {
+            free_entries += isize::from(record.fields::<RawRemoval>()?.version.get() > 0);
         }
         Ok(())
     })?;
@@ -65,7 +73,7 @@ pub(crate) fn convert(snapshot: &[u8]) -> Result<Option<Vec<u8>>, RestoreError> 
                 room = room.saturating_sub(1);
                 log.put_contributions(&mut out, **id);
             }
-            log.put_attributes(&mut out, **id);
+            log.put_attributes(&mut out, **id, &mut free_entries);
         }
     }
     put(&mut out, Kind::End, &[end]);
@@ -120,13 +128,15 @@ impl OldLog<'_> {
     /// Appends the converted log. Its header has the version 1, so all other versions are one higher than they were.
     ///
     /// A log without attributes gets no header, since there may be thousands. It is released when room is short.
-    fn put_attributes(&self, out: &mut Vec<u8>, old: LogId) {
+    /// A store without `free_entries` gets none either, and takes the header from a member when it has room.
+    fn put_attributes(&self, out: &mut Vec<u8>, old: LogId, free_entries: &mut isize) {
         let id = LogId::of_converted(shared_hash(&LogId::encode(Some(old))).as_u64());
         let is_attribute = |(entry, _): &&Timed<'_>| !entry.draft.nature.shared && entry.draft.key[0] != 0;
         let mut attributes = self.entries.values().filter(is_attribute).peekable();
         let mut pages = Pages { out, id, complete: self.complete + 1, upto: 0 };
         let nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
-        if let Some((_, clock)) = attributes.peek() {
+        if let Some((_, clock)) = attributes.peek().filter(|_| *free_entries > 0) {
+            *free_entries -= 1;
             let value = &header_of_log(old.owner, BootId::from_u64(0), old.generation);
             let draft = Draft { version: 1, check: 0, nature, ttl_ms: 0, key: HEADER_KEY, value };
             pages.put((StateEntry { draft, age_ms: None }, *clock));
