@@ -36,7 +36,7 @@ fn write_page(writer: &mut Writer<'_>, stamp: Stamp, key: &[u8], value: &[u8]) -
     let nature = Nature { class: Class::Normal, durable: true, shared: version > 1, removed: value.is_empty() };
     let draft = Draft { version, check: 0, nature, ttl_ms: 0, key, value };
     let entry = StateEntry { draft: Draft { check: draft.hash(owner, life), ..draft }, age_ms: Some(0) };
-    let head = StateHead { owner, life, base: version - 1, upto: version, floor: 0 };
+    let head = StateHead { owner, life, base: version - 1, upto: version, floor: 0, beyond: 0 };
     size_of::<RawStatePage>() + entry.wire_len(head.base) <= writer.room(Kind::StatePage)
         && head.write(writer)
         && entry.write(head.base, writer)

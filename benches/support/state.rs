@@ -37,7 +37,7 @@ impl Page<'_> {
     fn write(&self, peers: &[Peer], writer: &mut bruit::wire::Writer<'_>) -> bool {
         let (owner, generation) = (peers[self.owner].id, peers[self.owner].incarnation.generation());
         let upto = self.base + self.keys.len() as u64;
-        if !(StateHead { owner, life: generation, base: self.base, upto, floor: 0 }).write(writer) {
+        if !(StateHead { owner, life: generation, base: self.base, upto, floor: 0, beyond: 0 }).write(writer) {
             return false;
         }
         (self.base + 1..).zip(self.keys).all(|(version, key)| {

@@ -20,13 +20,13 @@ pub(crate) mod handover;
 pub(crate) mod readiness;
 pub(crate) mod stranding;
 
-use crate::types::Phase;
+use crate::types::{Instant, Phase};
 use crate::wire::ReadyStatus;
 use handover::Handing;
 use readiness::{Readiness, Source};
 use stranding::Stranding;
 
-/// The stage of a node, and the two things that outlast a stage.
+/// The stage of a node, and the things that outlast a stage.
 #[derive(Debug, Default)]
 pub(crate) struct Life {
     stage: Stage,
@@ -34,6 +34,8 @@ pub(crate) struct Life {
     pub stranding: Stranding,
     /// A handover can be asked for in any stage, and its result is still read when the node has left.
     pub handover: Option<Handing>,
+    /// When the store last had no room for an entry, unless the node has caught up since. It is not ready meanwhile.
+    pub refused_at: Option<Instant>,
 }
 
 // The tag is read for every datagram, so it must not be hidden in the data of a variant.
@@ -96,6 +98,9 @@ impl Life {
     /// Returns what this node tells others about its readiness.
     pub const fn ready_status(&self) -> ReadyStatus {
         match &self.stage {
+            Stage::Member(member) | Stage::Leaving(member) if member.is_ready() && self.refused_at.is_some() => {
+                ReadyStatus::Starting
+            }
             Stage::Member(member) | Stage::Leaving(member) => member.status(),
             Stage::Idle(_) | Stage::Joining(_) | Stage::Left => ReadyStatus::Starting,
         }

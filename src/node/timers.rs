@@ -177,6 +177,7 @@ impl Node {
         self.members.probe_next(&mut self.cx, &mut self.rumors.unmeasured);
         self.members.try_other_key(&mut self.cx);
         self.review_stranding();
+        self.review_refusal();
     }
 
     /// Sends hellos to the next of the former members that this node has read from its snapshot on disk.

@@ -74,6 +74,7 @@ use checkpoints::Folds;
 use chores::Chores;
 use cleanup::capacity::Forgetting;
 use cleanup::expiry::Scrub;
+use cleanup::full_store::Scans;
 use cleanup::garbage::Garbage;
 use cleanup::reset::Resets;
 use disk::estimates::Estimates;
@@ -114,6 +115,7 @@ pub(crate) struct States {
     /// The chain of overwritten values that the jobs are dropping.
     descent: Descent,
     forgetting: Forgetting,
+    scans: Scans,
     pub resets: Resets,
     scrub: Scrub,
     /// Whether an entry no longer matches its hash.
@@ -208,6 +210,7 @@ impl States {
             garbage: Garbage::new(Store::log_slots(limits)),
             descent: Descent::default(),
             forgetting: Forgetting::default(),
+            scans: Scans::default(),
             resets: Resets::default(),
             scrub: Scrub::new(),
             is_damaged: false,

@@ -202,7 +202,8 @@ impl fmt::Display for Refusal {
                 f.write_str("the node has not caught up with a fold of the shared keys yet; try again shortly")
             }
             Self::NotReady => f.write_str(
-                "the node is not ready: it may lack shared keys of its cluster; wait until it is, or use another member",
+                "the node is not ready: it may lack shared keys of its cluster; wait until it is, or use another member; \
+                 if its store is full, unset keys",
             ),
             Self::NotJoined => f.write_str("the node has not joined the cluster yet; try again when it has"),
             Self::PayloadTooLong { got, max } => {
@@ -236,8 +237,7 @@ impl fmt::Display for Refusal {
                 write!(
                     f,
                     "there is no room for another key: {what} is {max}; remove some keys, or raise this limit at every \
-                     node; if a removal is refused too, only a higher limit helps; each writer of a shared key takes \
-                     room of its own"
+                     node; each writer of a shared key takes room of its own"
                 )
             }
             Self::OtherRule { rule } => write!(

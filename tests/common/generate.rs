@@ -168,7 +168,7 @@ fn rumor_page(u: &mut Unstructured<'_>) -> Result<Record> {
 /// and the checksum is mostly right.
 pub fn state_page(u: &mut Unstructured<'_>, owner: NodeId, generation: u32) -> Result<Record> {
     let base = if u.ratio(3, 4)? { 0 } else { sequence(u)?.min(RawSequence::MAX - 1) };
-    let mut head = StateHead { owner, life: generation, base, upto: base, floor: 0 };
+    let mut head = StateHead { owner, life: generation, base, upto: base, floor: 0, beyond: 0 };
     let mut entries = Vec::new();
     for _ in 0..u.int_in_range(0..=5)? {
         // If a version is more than 65,535 above the previous one, the datagram contains the whole version instead of

@@ -46,7 +46,7 @@ fn contribute(node: &mut Node, stamp: Stamp, names: &[Stamp], ttl_ms: u32) {
     let nature = Nature { class: Class::Normal, durable: true, shared: true, removed: false };
     let entry = Written { version, check: 0, nature, ttl_ms, age_ms: Some(0), key: b"k".to_vec(), value };
     let entries = vec![Written { check: entry.entry().draft.hash(owner, generation), ..entry }];
-    let head = StateHead { owner, life: generation, base: version - 1, upto: version, floor: 0 };
+    let head = StateHead { owner, life: generation, base: version - 1, upto: version, floor: 0, beyond: 0 };
     feed(node, &from(CAST[1]).seal(&[Record::StatePage { head, entries }], MIN_MAX_DATAGRAM).0);
 }
 
@@ -86,7 +86,7 @@ fn a_contribution_that_names_its_successor_is_replaced_by_it() {
     contribute(&mut node, at(1), &[at(3)], 0);
     contribute(&mut node, at(3), &[], 0);
     let Stamp { owner, life: generation, .. } = at(2);
-    let head = StateHead { owner, life: generation, base: 1, upto: 2, floor: 0 };
+    let head = StateHead { owner, life: generation, base: 1, upto: 2, floor: 0, beyond: 0 };
     feed(&mut node, &from(CAST[1]).seal(&[Record::StatePage { head, entries: Vec::new() }], MIN_MAX_DATAGRAM).0);
     assert_eq!((node.watermark(owner, generation), node.shared_contributions(b"k").count()), (3, 1));
     // It is the same without a gap.
@@ -128,7 +128,7 @@ fn every_entry_that_is_accepted_is_restored() {
         let entry =
             Written { version: 1, check: 0, nature, ttl_ms: 0, age_ms: None, key: vec![1], value: vec![1; *len] };
         let entries = vec![Written { check: entry.entry().draft.hash(owner, generation), ..entry }];
-        let head = StateHead { owner, life: generation, base: 0, upto: 1, floor: 0 };
+        let head = StateHead { owner, life: generation, base: 0, upto: 1, floor: 0, beyond: 0 };
         feed(&mut node, &from(CAST[1]).seal(&[Record::StatePage { head, entries }], MIN_MAX_DATAGRAM).0);
         let mut restored = small();
         restored.restore(NOW, 0, &store(&mut node, NOW)).expect("its own snapshot");

@@ -147,7 +147,7 @@ fn rumor_ids(origin: &Actor, base: u64, which: u64) -> RumorIds {
 /// Returns a page with four writes: one that is still spreading, one that all members should have by now, one with a
 /// time to live, and a removal with a much higher version.
 pub fn state_page(owner: &Actor) -> Record {
-    let head = StateHead { owner: owner.id(), life: 3, base: 5, upto: 70_008, floor: 2 };
+    let head = StateHead { owner: owner.id(), life: 3, base: 5, upto: 70_008, floor: 2, beyond: 0 };
     let nature = |class, durable, removed| Nature { class, durable, shared: false, removed };
     let written = |version, nature, ttl_ms, age_ms, key: &[u8], value: &[u8]| {
         let entry = Written { version, check: 0, nature, ttl_ms, age_ms, key: key.into(), value: value.into() };

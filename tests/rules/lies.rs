@@ -32,7 +32,7 @@ fn send_invented(
     let nature = Nature { class: Class::Normal, durable: false, shared: false, removed: false };
     let mut draft = Draft { version, check: 0, nature, ttl_ms: 0, key: key.as_bytes(), value: b"a lie" };
     draft.check = draft.hash(owner, generation);
-    let head = StateHead { owner, life: generation, base: version - 1, upto: version, floor: 0 };
+    let head = StateHead { owner, life: generation, base: version - 1, upto: version, floor: 0, beyond: 0 };
     forge(world, liar, to, |writer| {
         head.write(writer) && StateEntry { draft, age_ms: Some(0) }.write(version - 1, writer)
     });

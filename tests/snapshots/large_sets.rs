@@ -136,7 +136,7 @@ fn neither_a_snapshot_nor_a_departure_has_half_of_an_unset() {
 /// Two entries have the same removal, and a fold finds that one of them is enough. All members must keep the same one,
 /// whatever the order of their slots, which restarts and earlier folds mix up.
 #[test]
-fn folds_bring_no_removed_element_back() {
+fn restarts_bring_no_removed_element_back() {
     let limits = Limits { state_keys: 512, state_bytes: 512 << 10, ..Limits::default() };
     let mut net = Net::new((0..3).map(|host| Setup::of(host).with_limits(&limits))).started();
     let (mut rng, mut kept) = (Rng::from_seed(4), BTreeSet::new());
@@ -156,5 +156,5 @@ fn folds_bring_no_removed_element_back() {
         net.run_for(Span::secs(12));
         (0..3).for_each(|host| assert!(elements(net.node(host), "set") == kept, "round {round}"));
     }
-    assert!(net.node(0).folding().checkpoints >= 10, "the writer runs all the time, and is never refused");
+    assert!(net.node(0).state_used().1 < 24, "the writer uses its logs again");
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bruit::sim::{Bounds, Death, HostId, Link, Spec};
 use bruit::{Config, Limits, MergeRule, Notice, Params, Profile, SharedOp, SharedWrite, Span};
 
-use super::folds::{add, checkpoints, heal};
+use super::folds::{add, add_and_restart, checkpoints, heal};
 use super::shared::{all_see, op, seen, set, with};
 use super::support::{Cluster, converged};
 use crate::common::clusters::{formed, in_zone, numbered, short_link};
@@ -266,4 +266,25 @@ fn an_element_that_returns_after_a_long_absence_is_reported() {
     let is_report =
         |(_, notice): (_, Notice)| matches!(notice, Notice::WriteDropped { key, .. } if key.as_bytes() == b"k");
     assert!(hosts.iter().any(|host| world.notices(*host).any(is_report)));
+}
+
+#[test]
+fn an_unset_that_only_a_floor_shows_is_reported_if_a_fold_has_the_amount() {
+    for (tombstone_retention, expected) in [(3_600, "write_dropped"), (20, "more_writes_dropped")] {
+        let [down_retention, tombstone_retention] = [60, tombstone_retention].map(Duration::from_secs);
+        let config = Config { down_retention, tombstone_retention, ..Config::new(Profile::Lan) };
+        let params = params_with(&config, &Limits { state_keys: 32, ..Limits::for_members(64) });
+        let (mut world, hosts) = formed(12, Bounds::default(), short_link(0), &numbered(4, params));
+        add(&mut world, hosts[3], "unset", 5);
+        world.run_for(Span::secs(2));
+        world.network.partition(&[&hosts[..3], &hosts[3..]]);
+        write(&mut world, hosts[3], op("unset", SharedOp::Unset));
+        world.run_for(Span::secs(120));
+        assert_eq!(seen(&world, hosts[3], "unset"), "unknown", "the unset is forgotten");
+        add_and_restart(&mut world, hosts[2], hosts[0], 14);
+        world.run_for(Span::secs(30));
+        heal(&mut world, &hosts);
+        all_see(&world, &hosts, "unset", "5");
+        assert!(world.notices(hosts[3]).any(|(_, notice)| notice.name() == expected), "{expected}");
+    }
 }

@@ -339,7 +339,9 @@ fn the_index_has_room_for_an_overfull_store_of_short_elements() {
 fn with_little_room<'a>(meter: &'a mut Entries, keys: &[&str], values: u32, spare: u32) -> Network<'a> {
     // The nth values of all keys share a log, which has a header.
     let held = (keys.len() as u32 + 1) * values + spare;
-    let limits = Limits { state_keys: held.div_ceil(3), state_value: 48, state_owners: held, ..Limits::default() };
+    // The store has three entries for each key, and a reserve of four and a thirty-second.
+    let limits =
+        Limits { state_keys: ((held - 4) * 32).div_ceil(99), state_value: 48, state_owners: held, ..Limits::default() };
     let mut network = Network::new(meter, 4, &Config::default(), &limits);
     for (nth, key) in (0..values).flat_map(|nth| keys.iter().map(move |key| (nth, key))) {
         let write = |node: &mut Node, now, write| node.write_shared_beside(now, &write, None);

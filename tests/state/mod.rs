@@ -22,6 +22,7 @@ mod long_generations;
 mod long_work;
 mod merge;
 mod modes;
+mod overfull;
 mod overwrites;
 mod ready;
 mod repair;

@@ -439,7 +439,7 @@ fn state_page(dice: &mut Rng, parties: &[Party], writer: &mut Writer<'_>) -> boo
     let LogHeld { owner, life: generation, complete, floor } = log(dice, parties);
     let base = if dice.below(2) == 0 { 0 } else { complete };
     let entries = u64::from(dice.below(5));
-    let head = StateHead { owner, life: generation, base, upto: base + entries + 1, floor };
+    let head = StateHead { owner, life: generation, base, upto: base + entries + 1, floor, beyond: 0 };
     head.write(writer)
         && (0..entries).all(|nth| {
             let removed = dice.below(4) == 0;

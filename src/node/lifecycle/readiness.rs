@@ -13,6 +13,9 @@ use crate::wire::{Hello, ReadyStatus, State};
 /// A node that has stalled asks a member only after this many hello intervals.
 const STALLED_PAUSE: u32 = 5;
 
+/// A store that is still full has all entries if it has refused none for this many settle times. Comparisons are less far apart.
+const FULL_AND_EQUAL_SETTLE_TIMES: u32 = 64;
+
 impl Node {
     /// Whether this node is a member that holds the replicated state of its cluster. Until then, it may lack shared keys, and
     /// refuses to write them. In a rolling restart, stop the next member only when this one is ready.
@@ -21,9 +24,28 @@ impl Node {
     /// a cluster first gives the members of a former one time to find it: 1.25 s with the default settings, and 0.4 s if
     /// it has an empty data folder. If the state does not fit or no member supplies it, the node reports
     /// [`Notice::StateIncomplete`], and stays unready. A node that is [locked out](Node::missing_key) is not ready.
+    /// Neither is one that [lacks room](Node::lacks_room).
     #[must_use]
     pub fn is_ready(&self) -> bool {
         crate::state::join::is_ready(&self.cx, &self.members)
+    }
+
+    /// Whether the store has had no room for another member's entry, and has not caught up since. The node is not ready
+    /// then, but it can still list and unset keys, which is the cure.
+    #[must_use]
+    pub fn lacks_room(&self) -> bool {
+        self.cx.life.refused_at.is_some()
+    }
+
+    /// Ends the [lack of room](Node::lacks_room) once a member has shown the same keys, or no other member is left.
+    pub(in crate::node) fn review_refusal(&mut self) {
+        let Some(refused_at) = self.cx.life.refused_at else { return };
+        // A fingerprint omits young entries. Two full stores may agree, and lack the same ones.
+        let wait = if self.states.reader().has_spare_room(&self.cx) { 1 } else { FULL_AND_EQUAL_SETTLE_TIMES };
+        let agreed_at = if self.members.roster.up_count() > 1 { self.states.sync.agreed_at() } else { self.cx.now() };
+        if agreed_at > refused_at + self.members.settle_time() * wait {
+            self.life().refused_at = None;
+        }
     }
 
     /// Checks that this node can answer for the shared keys. A node that leaves or has left answers with what it has.

@@ -245,6 +245,7 @@ impl Node {
         self.states.work_ahead(&mut self.cx, &self.members);
         if result == PageResult::NoRoom {
             self.life().change_source(|source| source.has_refused_entry = true);
+            self.life().refused_at = Some(self.cx.now());
             self.states.reader().report_no_room(&mut self.cx, &self.members, sender.id);
         }
         self.serve_state_requests();

@@ -66,9 +66,9 @@ pub(super) fn has_small_store(params: &Params) -> bool {
     limits.state_keys < default.state_keys || limits.state_bytes < default.state_bytes
 }
 
-/// Returns whether a node has a small store, and holds as many keys as it has room for.
+/// Returns whether a node has a small store, and tells its program that it lacks entries for want of room.
 pub(super) fn is_store_full(node: &Node) -> bool {
-    lacks_room_for(node, 1)
+    has_small_store(node.params()) && node.lacks_room()
 }
 
 /// Returns whether a node has a small store that cannot take this many further entries.

@@ -12,7 +12,7 @@ use crate::state::installed::replaces;
 use crate::state::manifest::{Checkpoint, Line};
 use crate::state::reader::Reader;
 use crate::state::shared::values::{Held, is_set};
-use crate::state::store::{FEW, LogId, Stamp, Store};
+use crate::state::store::{FEW, Log, LogId, LogKind, Stamp, Store};
 use crate::types::{BootId, Instant, NodeId};
 
 /// The room for the keys that wait to be reported, in bytes for each key of `limits.state_keys`.
@@ -170,6 +170,15 @@ impl Dropped {
         let is_overwritten = keys.decoded(slot).is_some_and(|held| !is_set(&held) && is_replaced(&held));
         if entry.is_shared() && !entry.is_tombstone() && !keys.store.is_held_back(slot) && !is_overwritten {
             self.report(counters, keys, slot);
+        }
+    }
+
+    /// Reports a log of totals that has forgotten a removal after the version `folded`. The checkpoint may have the amount that
+    /// was unset, and only the floor still shows that, without a key.
+    pub(super) fn report_floor(&mut self, counters: &mut Counters, log: &Log, folded: u64) {
+        if log.id().kind() == LogKind::Totals && folded > 0 && log.floor > folded {
+            self.unnamed += 1;
+            counters.state_writes_dropped += 1;
         }
     }
 

@@ -182,6 +182,9 @@ impl States {
                     if let Some(after) = if visits_all { Some(0) } else { plan.lost_after } {
                         tour.enter(store, log, after);
                     }
+                    if let Some(folded) = plan.lost_after {
+                        self.folds.dropped.report_floor(&mut cx.counters, store.log(log), folded);
+                    }
                     if is_replaced {
                         self.store.log_mut(log).is_writable = false;
                         self.store.doom_log(log);
@@ -211,6 +214,13 @@ impl States {
                         budget.spend(2 * Budget::CHANGE);
                         let (folds, keys) = self.folds_and_keys();
                         let (store, new) = (keys.store, &install.new);
+                        // The tombstone of a total stands for an unset that may be forgotten.
+                        if store.get(slot).is_tombstone()
+                            && stamp.log().kind() == LogKind::Totals
+                            && plan.lost_after > Some(0)
+                        {
+                            folds.dropped.report(&mut cx.counters, keys, slot);
+                        }
                         let kept_upto = |log| install.me.lost_after(store, new, log, new.line_of(store, log));
                         let is_lost = |other: Stamp| kept_upto(other.log()).is_some_and(|upto| other.version > upto);
                         folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, is_lost);

@@ -2,7 +2,7 @@
 //!
 //! A member may write a new key as long as fewer than `limits.state_keys` keys are held, and they take less than
 //! `limits.state_bytes`. Each writer of a shared key adds an entry, so such writes may exceed the limits by three
-//! eighths. A node accepts the writes of others until it holds three times the limits.
+//! eighths. A node accepts the writes of others until it holds three times the limits, and is then [full](super::full_store).
 //!
 //! A tombstone is kept for `tombstone_retention`, so that it can be sent like any other change. If room is short, the
 //! tombstones that are at least half as old as the oldest one are forgotten earlier. The version of a forgotten
@@ -30,6 +30,8 @@ use crate::wire::{Draft, Nature};
 const LEEWAY: usize = 16;
 /// The number of tombstones that a write looks at when it needs room.
 const SAMPLE: usize = 32;
+/// It takes up to this many samples, since neighbouring slots may all have unsets that are still needed.
+const SAMPLES_MAX: usize = 4;
 
 /// A [job](crate::state::jobs) that forgets the older tombstones.
 #[derive(Debug, Default)]
@@ -118,6 +120,18 @@ impl Reader<'_> {
         used.entries * 4 >= limits.state_keys as usize * 3 || used.bytes * 4 >= limits.state_bytes as usize * 3
     }
 
+    /// Whether nothing but the reserve is left, or the node still lacks entries for that reason.
+    pub(crate) fn is_overfull(self, cx: &Context) -> bool {
+        cx.life.refused_at.is_some() || !self.has_spare_room(cx)
+    }
+
+    /// Whether any entry of another member would fit.
+    pub(crate) fn has_spare_room(self, cx: &Context) -> bool {
+        let (limits, reserve) = (&cx.params.limits, Store::reserve(&cx.params.limits));
+        self.store.has_room_for(reserve.entries + 1, reserve.bytes + limits.state_value as usize)
+            && self.store.has_room_for_logs(reserve.logs + 1)
+    }
+
     /// Whether an entry overwrites or unsets a value of a shared key. Such a write frees about as much room as it
     /// takes, so the limits do not apply.
     fn overwrites_value(self, draft: &Draft<'_>) -> bool {
@@ -156,9 +170,9 @@ impl Reader<'_> {
     /// Reports that there was no room for keys that the member `sender` has sent.
     pub(crate) fn report_no_room(self, cx: &mut Context, members: &Members, sender: NodeId) {
         let (store, limits) = (self.store, &cx.params.limits);
-        let (setting, ours) = if store.log_count() as usize >= Store::log_slots(limits) {
+        let (setting, ours) = if !store.has_room_for_logs(Store::reserve(limits).logs + 1) {
             (Setting::StateOwners, limits.state_owners)
-        } else if store.is_full() {
+        } else if !store.has_room_for(Store::reserve(limits).entries + 1, 0) {
             (Setting::StateKeys, limits.state_keys)
         } else {
             (Setting::StateBytes, limits.state_bytes)
@@ -172,7 +186,7 @@ impl States {
     pub(in crate::state) fn clean_before_write(&mut self, cx: &mut Context, members: &Members) {
         if self.reader().is_crowded(cx) {
             let root = self.root();
-            self.handle_deadlines(cx, members, &mut Budget::new(self.jobs.step().left().div_ceil(8)));
+            self.handle_deadlines(cx, members, &mut Budget::new(self.jobs.step().left().div_ceil(4)));
             self.note_root_change(cx.now(), root);
             self.jobs.arm(cx, self.deadlines.first());
         }
@@ -238,7 +252,7 @@ impl States {
         // A checkpoint evicts the logs of writers, and the replaced entries must stay until the new one is stored.
         let is_of_writer = |slot: &EntrySlot| self.store.log(self.store.get(*slot).log()).id().kind().is_of_writer();
         let may_evict = !replaced.iter().any(is_of_writer);
-        while room_to_hold(&self.store, draft, replaced).is_err() {
+        while !self.has_room_to_receive(cx, draft, replaced) {
             let has_freed = self.free_room(cx, members, replaced)
                 || may_evict && !Garbage::has_untried(&self.store) && self.evict_for_checkpoint(cx, log);
             if !has_freed {
@@ -249,6 +263,15 @@ impl States {
         true
     }
 
+    /// Whether a received entry fits, and leaves the reserve free. A snapshot may have used the reserve.
+    fn has_room_to_receive(&self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced) -> bool {
+        let (store, reserve) = (&self.store, Store::reserve(&cx.params.limits));
+        let grown = draft.text_len().saturating_sub(stored_len_of(store, replaced));
+        let entries = if replaced.is_empty() { reserve.entries + 1 } else { 0 };
+        let leaves_reserve = store.has_room_for(entries, if grown > 0 { reserve.bytes + grown } else { 0 });
+        room_to_hold(store, draft, replaced).is_ok() && (leaves_reserve || self.first_copy.is_restoring())
+    }
+
     /// Frees a little room at once. Removes entries of hidden logs, or else forgets older tombstones, except for those
     /// in `kept`. Returns whether there were any. A contribution that only unsets a shared key counts as a tombstone,
     /// once nothing depends on it any more.
@@ -257,7 +280,8 @@ impl States {
             return true;
         }
         let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
-        let sample = self.forgetting.sample(keys, cx, members, kept);
+        let mut samples = (0..SAMPLES_MAX).map(|_| self.forgetting.sample(keys, cx, members, kept));
+        let sample = samples.find(|sample| !sample.is_empty()).unwrap_or_default();
         sample.iter().for_each(|slot| self.forget_removal(cx, *slot));
         if self.forgetting.pass.is_some() {
             self.jobs.wake(cx);

@@ -28,13 +28,24 @@ impl States {
         owner: NodeId,
         generation: u32,
     ) -> Option<LogSlot> {
-        let now = cx.now();
+        self.log_leaving(cx, members, LogId { owner, generation }, 0)
+    }
+
+    /// Like [`Self::log_of`], but leaves `spare` slots free.
+    pub(in crate::state) fn log_leaving(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        id: LogId,
+        spare: usize,
+    ) -> Option<LogSlot> {
+        let (now, me, LogId { owner, generation }) = (cx.now(), cx.me.id, id);
         if let Some(log) = self.store.find_log(owner, generation) {
             return Some(log);
         }
         self.release_old_logs(cx, members);
-        let added = self.store.add_log(owner, generation, now);
-        let (me, id) = (cx.me.id, LogId { owner, generation });
+        let added =
+            self.store.has_room_for_logs(spare + 1).then(|| self.store.add_log(owner, generation, now)).flatten();
         // Without the empty log of a member that is up, this node may accept a late copy of a key that the member has
         // removed. The next comparison with a node that still has the log, such as the member itself, removes it again.
         let log = match added {

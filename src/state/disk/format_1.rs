@@ -168,7 +168,7 @@ struct Pages<'a> {
 
 impl Pages<'_> {
     const fn head(&self, base: u64, upto: u64) -> StateHead {
-        StateHead { owner: self.id.owner, life: self.id.generation, base, upto, floor: 0 }
+        StateHead { owner: self.id.owner, life: self.id.generation, base, upto, floor: 0, beyond: 0 }
     }
 
     /// Appends a page with the next entry.

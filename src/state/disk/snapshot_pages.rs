@@ -142,7 +142,7 @@ impl Copier<'_> {
     ) -> Result<u64, EntrySlot> {
         const HEAD: usize = size_of::<RawStatePage>();
         let &Log { owner, generation, .. } = self.store.log(log);
-        let mut head = StateHead { owner, life: generation, base, upto: last, floor: 0 };
+        let mut head = StateHead { owner, life: generation, base, upto: last, floor: 0, beyond: 0 };
         let begin = out.len();
         put(out, Kind::Page, &[&[0; 1 + HEAD]]);
         let (mut before, mut count, mut checks, mut visited, mut cursor) = (base, 1, 0_u64, 0, None);

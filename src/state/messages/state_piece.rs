@@ -128,7 +128,7 @@ mod tests {
     use crate::types::BootId;
     use crate::wire::{Header, MIN_MAX_DATAGRAM, SECTION_HEADER};
 
-    const HEAD: StateHead = StateHead { owner: NodeId::from_u64(7), life: 2, base: 4, upto: 5, floor: 0 };
+    const HEAD: StateHead = StateHead { owner: NodeId::from_u64(7), life: 2, base: 4, upto: 5, floor: 0, beyond: 0 };
 
     fn header() -> Header {
         let boot = BootId::from_u64(1);

@@ -27,7 +27,7 @@ const RANGES_MAX: usize = 47;
 pub(super) const WINDOW_MAX: u8 = 64;
 /// The number of datagrams in answer to state-wants: requests for everything after a version, which do not say how many
 /// datagrams the sender can receive.
-const WANTS_WINDOW: u8 = 32;
+pub(in crate::state) const WANTS_WINDOW: u8 = 32;
 const _: () = assert!(WANTS_WINDOW <= WINDOW_MAX);
 /// The maximum number of datagrams that are sent at one instant. After them, the node first reads the datagrams that
 /// have arrived.

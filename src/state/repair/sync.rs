@@ -112,7 +112,6 @@ impl SyncStatus {
     }
 
     /// Returns the last time at which a member had the same fingerprint as this node.
-    #[cfg(feature = "net")]
     pub const fn agreed_at(&self) -> Instant {
         self.agreed_at
     }

@@ -1,7 +1,7 @@
 //! Returns the room of unset [accounts](super) and removed elements, without a fold.
 //!
 //! 1. **The running writer cleans its account**: it removes it by a tombstone, or rewrites it without the part that is gone.
-//!    Nobody else does so for a total, since a crashed writer's folder may hold a longer one, with the unset amount.
+//!    Only a [full store](crate::state::cleanup::full_store) drops another writer's total, whose folder may hold a longer one.
 //! 2. **Each member forgets an unset when its own copies show the effect.** Logs travel separately, so a page that omits
 //!    the unset can overtake the cleaning.
 //! 3. **Any member drops the entry of a set that has no element left, if its writer is not up.** The removals stay while
@@ -13,16 +13,16 @@ use arrayvec::ArrayVec;
 
 use super::steps::encode_steps;
 use super::values::{Held, has_part_upto, is_set};
-use crate::bounded::EntrySlot;
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::chains::Descent;
-use crate::state::encoding::{Contribution, ContributionWriter, Removals, counter_content};
+use crate::state::encoding::{Contribution, ContributionWriter, Dot, Removals, counter_content, elements_of};
 use crate::state::keys::write::{Room, value_len_max};
 use crate::state::reader::Reader;
-use crate::state::store::{Budget, FEW, LogId, LogKind, Shape, Stamp};
+use crate::state::store::{Budget, FEW, LogId, LogKind, Mention, Shape, Stamp};
 use crate::types::{Instant, MergeRule, Phase, Span};
 use crate::wire::{Draft, Nature, State};
 
@@ -65,6 +65,12 @@ pub(super) fn is_cleaned_here(held: &Held<'_>) -> bool {
     held.stamp.log().kind() == LogKind::Totals || is_set(held)
 }
 
+/// Returns the order in which entries of a set may stand in for each other: only a later log does so for an earlier one.
+/// Otherwise two entries could go for each other.
+fn rank(held: &Held<'_>) -> (u32, LogId) {
+    (held.stamp.log().era(), held.stamp.log())
+}
+
 impl<'a> Reader<'a> {
     /// Whether an entry of a log is a [needed](Self::is_needed_unset) unset of accounts. No floor ends such an entry.
     pub(in crate::state) fn is_needed_unset_in(self, log: LogId, draft: &Draft<'_>) -> bool {
@@ -95,8 +101,10 @@ impl<'a> Reader<'a> {
         if self.later_entry(key, write).is_some() {
             return true;
         }
-        if id.kind() == LogKind::Totals {
-            return self.store.log(log).floor >= write.version;
+        // A full store carries out tombstones without storing them.
+        let is_cleaned = cx.life.refused_at.is_some() && self.writer_slot(&members.table, log).is_some();
+        if is_cleaned || id.kind() == LogKind::Totals && self.store.log(log).floor < write.version {
+            return is_cleaned;
         }
         // The floor does not show who has dropped the entry. Others do so only while they hold its writer as gone.
         match self.writer_slot(&members.table, log) {
@@ -104,7 +112,8 @@ impl<'a> Reader<'a> {
             Some(writer) => {
                 let is_steady =
                     now >= members.table.get(writer).settles_or_down_at + age.min(settle * CATCH_UP_SETTLE_TIMES);
-                is_steady && members.is_reachable(writer) && age >= settle * CLEANED_AFTER
+                let has_had_time = id.kind() == LogKind::Totals || age >= settle * CLEANED_AFTER;
+                is_steady && members.is_reachable(writer) && has_had_time
             }
             None => {
                 let writer = members.table.find(self.store.member_behind(id.owner)).map(|slot| members.table.get(slot));
@@ -127,12 +136,37 @@ impl<'a> Reader<'a> {
         self.is_gone_for_good(cx, members, added, age) && self.later_entry(added.0, added.1).is_none_or(has_spread)
     }
 
-    /// Whether a set remains without one of its entries, since an empty set is a value. Only a later log counts. Otherwise
-    /// two entries could go for each other.
+    /// Whether an entry that arrives brings back an element or an amount: this node has dropped the account that had it, and
+    /// has forgotten the removal. That takes an old folder, or a writer that was away for `down_retention`.
+    pub(in crate::state) fn brings_part_back(self, log: LogSlot, draft: &Draft<'_>) -> bool {
+        let (key, record) = (draft.key, self.store.log(log));
+        let may_repeat = draft.nature.shared && record.floor > 0 && record.id().kind().is_of_writer();
+        let Some(new) = may_repeat.then(|| Contribution::read(draft.value)).flatten() else { return false };
+        let is_back =
+            |version| version <= record.floor && self.superseders(key, record.id().at(version)).next().is_none();
+        let is_element_back =
+            |dot: Dot| is_back(dot.tag.into()) && self.mentioning(key, Mention::Removal(dot)).next().is_none();
+        let elements = if new.head.rule == MergeRule::Set { new.content } else { &[] };
+        self.store.contributions_by(record.id(), key).next().is_none()
+            && (new.since().is_some_and(is_back)
+                || elements_of(record.owner, elements).any(|(dot, _)| is_element_back(dot)))
+    }
+
+    /// Whether a set remains without one of its entries, since an empty set is a value.
     fn has_other_keeper(self, held: &Held<'a>) -> bool {
-        let rank = |held: &Held<'_>| (held.stamp.log().era(), held.stamp.log());
         let others = self.each_counting(held.key, |shape| shape.rule == Some(MergeRule::Set));
         others.take(KEEPERS_TRIED).any(|other| rank(&other) > rank(held))
+    }
+
+    /// Whether all members should have another entry that repeats a removal of `held`.
+    fn is_repeated(self, cx: &Context, held: &Held<'a>, dot: Dot) -> bool {
+        self.mentioning(held.key, Mention::Removal(dot)).take(KEEPERS_TRIED).any(|other| {
+            rank(&other) > rank(held)
+                && is_set(&other)
+                && self.is_at_all_members(cx, other.slot)
+                && Removals::of(other.content).any(|gone| gone == dot)
+                && !self.is_superseded(&other)
+        })
     }
 
     /// Whether an entry of a set has no effect but that of its removals, and its writer cannot clean it.
@@ -151,7 +185,10 @@ impl<'a> Reader<'a> {
         while let Some(slot) = group.get(next) {
             let held = self.held_at(*slot).filter(|held| self.is_spent(cx, members, *held))?;
             let age = self.store.get(held.slot).born.age(cx.now());
-            for dot in Removals::of(held.content).filter(|dot| self.needs_removal(cx, members, (held.key, *dot), age)) {
+            let is_needed = |dot: &Dot| {
+                self.needs_removal(cx, members, (held.key, *dot), age) && !self.is_repeated(cx, &held, *dot)
+            };
+            for dot in Removals::of(held.content).filter(is_needed) {
                 let holder =
                     self.contribution_in(dot.log(), held.key).filter(|it| it.stamp.version >= dot.tag.into())?;
                 has_waited_for_absent(cx, members, age).then_some(())?;
@@ -196,7 +233,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Whether no absent process can bring an entry from before a removal of this age. A stranded node cannot tell.
+/// Whether no absent process can bring an entry from before a removal of this age.
 fn has_waited_for_absent(cx: &Context, members: &Members, age: Span) -> bool {
     let (now, settle) = (cx.now(), members.settle_time());
     age >= settle * CLEANED_AFTER
@@ -220,8 +257,8 @@ impl States {
         // Several removals of elements share one rewrite.
         let soon = if shape.is_unset_of_accounts() { now } else { now + cx.params.gossip_interval };
         let settled = soon + members.settle_time() + PAUSE_MIN;
-        if shape.is_unset_of_accounts() {
-            self.deadlines.bring_forward(now, slot, now + PAUSE_MIN);
+        if shape.is_unset_of_accounts() || !shape.has_value() && shape.has_stamps() && self.reader().is_overfull(cx) {
+            self.deadlines.bring_forward(now, slot, now);
         } else if shape.rule == Some(MergeRule::Set) {
             self.deadlines.bring_forward(now, slot, settled);
         } else {
@@ -291,6 +328,18 @@ impl States {
         Outcome::Gone
     }
 
+    /// Drops the targets of an unset at once, if the store has nothing but its reserve left.
+    pub(super) fn drop_targets_if_overfull(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
+        let Some(key) = Key::new(self.store.key(slot)).filter(|_| self.reader().is_overfull(cx)) else { return };
+        let (entry, mut nth) = (*self.store.get(slot), 0);
+        while self.store.still_holds(slot, &entry)
+            && let Some(named) = self.reader().held_at(slot).filter(|it| it.head.absent).and_then(|it| it.stamp_at(nth))
+        {
+            self.drop_target_at_once(cx, members, key.as_bytes(), named);
+            nth += 1;
+        }
+    }
+
     /// Rewrites or removes an account of this process, if something of it was unset or removed.
     fn clean_own_account(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> Outcome {
         let Some(key) = Key::new(self.store.key(slot)).filter(|_| cx.phase() == Phase::Joined) else {
@@ -324,7 +373,7 @@ impl States {
     }
 
     /// Replaces a contribution of this process by a value or a tombstone. Returns whether that was possible.
-    pub(super) fn rewrite_own(
+    pub(in crate::state) fn rewrite_own(
         &mut self,
         cx: &mut Context,
         members: &Members,

@@ -139,7 +139,10 @@ impl<'a> Reader<'a> {
         }
         let may_return = |stamp: Stamp| self.is_unseen(&stamp) || self.may_have_missed_writes(now, members, &stamp);
         let has_outdated_copy = |held: Held<'_>| held.copies(&held.stamp).any(|copy| unset.outdates(&held, &copy));
-        !unset.named_stamps().any(may_return)
+        // A full store drops the targets early, but the unset must still reach their logs.
+        let has_spread = !unset.has_stamps() || self.store.get(slot).stage() == EntryStage::Settled;
+        has_spread
+            && !unset.named_stamps().any(may_return)
             && self.targets_of(unset).next().is_none()
             && !self.takers(unset.key).any(has_outdated_copy)
             && !self.decides_by_time(&unset)
@@ -196,6 +199,10 @@ impl States {
         budget: &mut Budget,
     ) -> bool {
         let (now, entry) = (cx.now(), *self.store.get(slot));
+        self.drop_targets_if_overfull(cx, members, slot);
+        if !self.store.still_holds(slot, &entry) {
+            return true;
+        }
         let keys = self.reader();
         let Some(held) = keys.held_at(slot) else { return false };
         if is_cleaned_here(&held) {

@@ -11,14 +11,13 @@ use arrayvec::ArrayVec;
 use super::additions::Chunk;
 use super::values::{Bits, Held, is_set};
 use super::{SharedOp, SharedWrite};
-use crate::bounded::LogSlot;
 use crate::context::Context;
 use crate::members::Members;
-use crate::state::encoding::{Contribution, Dot, ElementsWriter, Removals, elements_of};
+use crate::state::encoding::{Dot, ElementsWriter, Removals, elements_of};
 use crate::state::reader::Reader;
 use crate::state::store::{FEW, LogId, LogKind, Mention, Shape, Stamp};
-use crate::types::{MergeRule, NodeId, Span};
-use crate::wire::{Draft, shared_hash};
+use crate::types::{NodeId, Span};
+use crate::wire::shared_hash;
 
 /// The maximum number of elements in one entry, rounded up.
 const ELEMENTS_MAX: usize = 256;
@@ -212,22 +211,6 @@ impl<'a> Reader<'a> {
         self.is_unseen(&added)
             || self.holders_of(dot.log(), key).any(|held| has_dot(&held, dot))
             || !self.is_gone_everywhere(cx, members, (key, added), age)
-    }
-
-    /// Whether an entry that arrives brings back an element: this node has dropped the entry that had it, and has forgotten
-    /// the removal. That takes a writer that was away for `down_retention`.
-    pub(in crate::state) fn brings_element_back(self, log: LogSlot, draft: &Draft<'_>) -> bool {
-        let (key, record) = (draft.key, self.store.log(log));
-        let may_repeat = draft.nature.shared && record.floor > 0 && record.id().kind() == LogKind::Values;
-        let new = may_repeat.then(|| Contribution::read(draft.value)).flatten();
-        let Some(new) = new.filter(|new| new.head.rule == MergeRule::Set) else { return false };
-        let is_back = |dot: Dot| {
-            u64::from(dot.tag) <= record.floor
-                && self.mentioning(key, Mention::Removal(dot)).next().is_none()
-                && self.superseders(key, dot.log().at(dot.tag.into())).next().is_none()
-        };
-        self.store.contributions_by(record.id(), key).next().is_none()
-            && elements_of(record.owner, new.content).any(|(dot, _)| is_back(dot))
     }
 
     /// Whether an entry that was unset has to stay for its removals.

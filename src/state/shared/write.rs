@@ -46,10 +46,11 @@ fn clock_at(wall_ms: u64) -> u64 {
 }
 
 /// Checks that this node may write a shared key. A write replaces only the values that its node holds, so the node must be
-/// ready. But any member may unset a key, since that cures a store which is too full to become ready.
+/// ready. But any member may unset a key or remove an element, since that cures a store which is too full to become ready.
 fn check_writer(cx: &Context, members: &Members, op: SharedOp<'_>) -> Result<(), Refusal> {
     check_phase(cx)?;
-    (op == SharedOp::Unset || crate::state::join::is_ready(cx, members)).ok_or(Refusal::NotReady)
+    (matches!(op, SharedOp::Unset | SharedOp::Remove(_)) || crate::state::join::is_ready(cx, members))
+        .ok_or(Refusal::NotReady)
 }
 
 impl<'a> Reader<'a> {

@@ -197,7 +197,8 @@ impl States {
         let record = self.store.log(log);
         let &Log { owner, generation, .. } = record;
         let (floor, upto) = (record.floor.min(record.complete), extent.upto);
-        if upto <= base || !(StateHead { owner, life: generation, base, upto, floor }).write(writer) {
+        let beyond = u16::try_from(record.complete.saturating_sub(upto)).unwrap_or(u16::MAX);
+        if upto <= base || !(StateHead { owner, life: generation, base, upto, floor, beyond }).write(writer) {
             return None;
         }
         cx.counters.sent_one(Kind::StatePage);

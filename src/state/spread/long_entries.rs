@@ -98,6 +98,8 @@ impl States {
             base,
             upto,
             floor: record.floor.min(record.complete).min(upto),
+            // The head must not change between the pieces.
+            beyond: (record.complete > upto).into(),
         };
         let front = entry.page_front(&head);
         let parts = [&front[..], entry.draft.key, entry.draft.value];

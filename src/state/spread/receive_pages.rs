@@ -20,7 +20,7 @@ use crate::state::encoding::Contribution;
 use crate::state::installed::Installed;
 use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, Stamp, Store};
 use crate::types::{Class, NodeId, Span};
-use crate::wire::{Checks, Draft, RawSequence, StateEntry, StatePage, WholePage};
+use crate::wire::{Checks, Draft, RawSequence, StateEntry, StateHead, StatePage, WholePage};
 
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
@@ -148,7 +148,8 @@ impl States {
             self.gaps.forget_log(LogId { owner, generation });
             return Err(PageResult::Done);
         }
-        let log = self.log_of(cx, members, owner, generation);
+        let spare = if self.first_copy.is_restoring() { 0 } else { Store::reserve(&cx.params.limits).logs };
+        let log = self.log_leaving(cx, members, LogId { owner, generation }, spare);
         if log.is_none() {
             cx.counters.state_refused += 1;
             self.gaps.give_up(LogId { owner, generation }, cx.now() + members.settle_time());
@@ -178,8 +179,10 @@ impl States {
         }
         let floor = if self.store.is_about_to_end(log, head.floor) { 0 } else { head.floor };
         let (needed, complete) = (record.needed_after(floor), record.complete);
-        if head.base > needed || self.gaps.find(head.owner, head.life).is_some() {
-            return self.apply_page_with_gaps(cx, members, sender, log, page, needed);
+        let awaited = if cx.is_member() { end_to_await(record, &head, floor) } else { None };
+        if head.base > needed || awaited.is_some() || self.gaps.find(head.owner, head.life).is_some() {
+            let missing = (needed, awaited.unwrap_or(head.base).max(needed));
+            return self.apply_page_with_gaps(cx, members, sender, log, page, missing);
         }
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
@@ -200,8 +203,8 @@ impl States {
 
     /// Applies a page of a log that has gaps: versions that are missing here, although later ones are held or are in
     /// this page. The entries of the page are valid in spite of the gaps, but the watermark advances only over versions
-    /// without a gap (rule R8 in `docs/rules.md`). `needed` is the version after which this node needs the entries of
-    /// the sender.
+    /// without a gap (rule R8 in `docs/rules.md`). This node needs the entries of the sender after `needed`
+    /// and up to `known`.
     fn apply_page_with_gaps(
         &mut self,
         cx: &mut Context,
@@ -209,20 +212,27 @@ impl States {
         sender: Sender,
         log: LogSlot,
         page: &WholePage<'_>,
-        needed: u64,
+        (needed, known): (u64, u64),
     ) -> PageResult {
         let now = cx.now();
         let head = page.head();
         cx.counters.state_gaps += u64::from(head.base > needed);
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
-        if !self.gaps.add_before_page(now, sender, (head.owner, head.life), (needed, head.base.max(needed))) {
+        if !self.gaps.add_before_page(now, sender, (head.owner, head.life), (needed, known)) {
             // This node does not request the versions before the page now. The entries of the page are valid without
             // them.
             if let (true, Some(walk)) = (self.first_copy.accepts(sender.boot), self.first_copy.walk()) {
                 walk.on_page_after_gap(&head, needed);
             }
-            let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
+            let stop = if cx.life.refused_at.is_some() && self.store.log(log).id().kind().is_of_writer() {
+                // A full store has no room for entries that would have to wait, and cannot wait for omitted ones.
+                self.apply_removals(cx, log, page, &mut reused_versions);
+                self.apply_unsets_in(cx, members, (sender, log), page);
+                None
+            } else {
+                self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays))
+            };
             self.note_root_change(now, root);
             return stop.unwrap_or(PageResult::Done);
         }
@@ -253,7 +263,6 @@ impl States {
         page: &WholePage<'_>,
         (reused_versions, watermark): (&ReusedVersions, Watermark),
     ) -> Option<PageResult> {
-        let now = cx.now();
         let head = page.head();
         let source = source_of(members, sender);
         let mut any_new = false;
@@ -275,9 +284,7 @@ impl States {
                     return Some(postpone(self, log));
                 }
                 EntryResult::NoRoom => {
-                    // This version stays missing, so later anti-entropy sessions request it again, with backoff.
-                    cx.counters.state_refused += 1;
-                    self.gaps.give_up(self.store.log(log).id(), now + members.settle_time());
+                    self.refuse_page(cx, members, (sender, log), page);
                     return Some(PageResult::NoRoom);
                 }
             }
@@ -339,8 +346,8 @@ impl States {
             self.drop_entry(now, slot);
         }
         let Some(replaced) = replaced_by(&self.store, log, draft) else { return EntryResult::Old };
-        let is_new = replaced.is_empty() && same_version.is_none();
-        if is_new && is_gone(self.store.log(log), draft) && !self.reader().is_needed_unset_in(id, draft) {
+        let has_ended = replaced.is_empty() && same_version.is_none() && is_gone(self.store.log(log), draft);
+        if has_ended && !self.reader().is_needed_unset_in(id, draft) {
             return EntryResult::Old;
         }
         if draft.nature.shared && !Descent::prepare_replacement(self, cx, (log, draft), &replaced) {
@@ -350,7 +357,7 @@ impl States {
             return EntryResult::NoRoom;
         }
         let may_overwrite = draft.nature.shared || !replaced.is_empty();
-        let is_late = cx.is_member() && self.reader().brings_element_back(log, draft);
+        let is_late = cx.is_member() && self.reader().brings_part_back(log, draft);
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
         if is_late {
             let (folds, keys) = self.folds_and_keys();
@@ -361,7 +368,7 @@ impl States {
             self.estimates.set_lapsed(&mut self.store, slot, is_expired);
         }
         // If this process has the log open, another one writes it too. Finish it, so that no version is used twice.
-        self.store.log_mut(log).is_writable = false;
+        self.store.log_mut(log).is_writable &= has_ended;
         cx.counters.state_new += 1;
         if age >= settle {
             self.sync.note_repair(now);
@@ -386,6 +393,16 @@ impl States {
         self.on_entry_stored(cx, members, slot, Some(source.sender));
         EntryResult::New
     }
+}
+
+/// Returns the version up to which this node must have a writer's log before it may believe the floor of a page. An
+/// account below the floor may be omitted only because a write in a later page has replaced it.
+fn end_to_await(log: &Log, head: &StateHead, floor: u64) -> Option<u64> {
+    let may_end_entries = floor > log.floor || head.base < head.floor.min(log.complete);
+    let end = head.upto + u64::from(head.beyond);
+    let is_ahead = end > log.complete || head.beyond == u16::MAX;
+    let may_have_successor = log.id().kind().is_of_writer() && !log.is_writable && head.beyond > 0 && is_ahead;
+    (may_end_entries && may_have_successor).then(|| end.max(log.complete))
 }
 
 /// Leaves the rest of a page to a later comparison.

@@ -217,9 +217,11 @@ impl States {
     }
 
     /// Removes an entry that a page of its log shows to be gone, and reports that. Leaves it to a chore if a long
-    /// [chain](crate::state::chains) has to go first. An unset stays until its effect shows here.
+    /// [chain](crate::state::chains) has to go first. An unset stays until its effect shows here, unless it
+    /// keeps the room of the entries that would show that.
     pub(in crate::state) fn drop_omitted(&mut self, cx: &mut Context, slot: EntrySlot) {
-        if self.reader().is_needed_unset_in(self.store.stamp_of(slot).log(), &self.store.draft(slot)) {
+        let is_needed = self.reader().is_needed_unset_in(self.store.stamp_of(slot).log(), &self.store.draft(slot));
+        if is_needed && cx.life.refused_at.is_none() {
             return;
         }
         if !Descent::drop_targets_for_page(self, cx, &[slot], None) {

@@ -1,12 +1,16 @@
 //! Derives the sizes of the store's tables from the limits.
 
-use super::Store;
+use super::{LogRoom, Store};
 use crate::config::Limits;
 use crate::state::encoding::DURABLE_VALUE_EXTRA;
 use crate::wire::{MAX_MAX_DATAGRAM, STORED_KEY_MAX};
 
-/// For each group of this many entries, there is one more slot for a replaced entry whose hash is still needed.
-const ENTRIES_PER_GHOST: usize = 32;
+/// For each group of this many entries, there is one more slot in the [reserve](Store::reserve).
+const ENTRIES_PER_SPARE: usize = 32;
+/// The reserve has at least this many entries and logs: two unsets, each with the header of a log.
+const SPARE_MIN: usize = 4;
+/// The reserve has this part of `limits.state_bytes`. That is room for the stamps of a set that fills the store.
+const SPARE_BYTES_PART: usize = 16;
 
 /// The capacity of the store, as a multiple of the configured limits. A shared key has an entry for each writer, so its
 /// writes may exceed the limits by three eighths. Writers do not coordinate, so each side of a partition may use that
@@ -15,12 +19,12 @@ const CAPACITY_FACTOR: usize = 3;
 
 /// Returns the maximum number of entries, without superseded ones.
 pub(super) const fn entries_max(limits: &Limits) -> usize {
-    CAPACITY_FACTOR * limits.state_keys as usize
+    CAPACITY_FACTOR * limits.state_keys as usize + Store::reserve(limits).entries
 }
 
 /// Returns the number of slots for entries, including superseded ones.
 pub(super) const fn entry_slots(limits: &Limits) -> usize {
-    entries_max(limits) + entries_max(limits) / ENTRIES_PER_GHOST + 1
+    entries_max(limits) + 1
 }
 
 /// Returns the maximum number of bytes that all keys and values may have together.
@@ -43,6 +47,18 @@ pub(super) const fn arena_capacity(limits: &Limits) -> usize {
 }
 
 impl Store {
+    /// Returns the part of the room that the entries of other members must leave free, so that this node can always unset a key.
+    #[must_use]
+    pub const fn reserve(limits: &Limits) -> LogRoom {
+        let (part, entry) =
+            (limits.state_bytes as usize / SPARE_BYTES_PART, 2 * STORED_KEY_MAX + limits.state_value as usize);
+        LogRoom {
+            logs: SPARE_MIN / 2,
+            entries: SPARE_MIN + CAPACITY_FACTOR * limits.state_keys as usize / ENTRIES_PER_SPARE,
+            bytes: if part < entry && entry < limits.state_bytes as usize / 2 { entry } else { part },
+        }
+    }
+
     /// Returns the number of slots for entries, including superseded ones. Other tables that are indexed by these slots
     /// have the same size.
     #[must_use]
@@ -53,14 +69,14 @@ impl Store {
     /// Returns the number of slots for logs. They suffice for both sides of a partition.
     #[must_use]
     pub const fn log_slots(limits: &Limits) -> usize {
-        2 * Self::own_logs_max(limits)
+        2 * Self::own_logs_max(limits) + Self::reserve(limits).logs
     }
 
     /// Returns the number of logs from which on this node opens no more of its own. Each key can have another owner.
     #[must_use]
     pub const fn own_logs_max(limits: &Limits) -> usize {
         let (owners, keys) = (limits.state_owners as usize, limits.state_keys as usize);
-        let of_keys = keys + keys / ENTRIES_PER_GHOST;
+        let of_keys = keys + keys / ENTRIES_PER_SPARE;
         1 + if owners > of_keys { owners } else { of_keys }
     }
 

@@ -120,7 +120,7 @@ impl Pages {
         let upto = base + (entries.len() as u64 + u64::from(u.ratio(1, 8)?)).max(1);
         let floor = if u.ratio(1, 4)? { (upto + 1).saturating_sub(u.int_in_range(0..=4)?).min(upto) } else { 0 };
         self.note(Stamp { owner, life: generation, version: upto });
-        Ok(Record::StatePage { head: StateHead { owner, life: generation, base, upto, floor }, entries })
+        Ok(Record::StatePage { head: StateHead { owner, life: generation, base, upto, floor, beyond: 0 }, entries })
     }
 
     fn contribution(&self, u: &mut Unstructured<'_>, rule: MergeRule) -> Result<Vec<u8>> {

@@ -79,7 +79,7 @@ fn page<O: Observer>(world: &World<O>, host: HostId, sender: HostId, owner: Node
         // Each write of an owner gets the next version. The owner writes its keys again in the order of their numbers.
         OwnerKeys::Rewritten(key) => (written + u64::from(key), written + u64::from(key) + 1),
     };
-    let head = StateHead { owner, life: GENERATION, base, upto, floor: 0 };
+    let head = StateHead { owner, life: GENERATION, base, upto, floor: 0, beyond: 0 };
     assert!(head.write(&mut writer), "one page fits");
     for version in base + 1..=upto {
         let key = match keys {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  0  owner's node id u64       8  its generation u32         12  base, 6 bytes
-//! 18  upto, 6 bytes            24  floor, 6 bytes             30  flags u16
+//! 18  upto, 6 bytes            24  floor, 6 bytes             30  beyond u16
 //! 32  checks u64
 //! 40  entries, each:
 //!      0  flags u8              1  key's length u8             2  value's length u16
@@ -24,6 +24,7 @@
 //! A page holds *all* entries that its sender has of this generation (`life`) with a version above `base` and up to
 //! `upto`. The sender has missed no write up to `upto`. A version that is not in the page was superseded, has expired,
 //! or was removed. The sender has forgotten old tombstones, but none with a version above `floor`.
+//! It has `beyond` further versions after `upto`.
 
 use core::mem::{offset_of, size_of};
 
@@ -55,14 +56,14 @@ pub struct RawStatePage {
     base: RawSequence,
     upto: RawSequence,
     floor: RawSequence,
-    flags: U16,
+    beyond: U16,
     checks: U64,
 }
 
 const _: () = {
     assert!(size_of::<RawStatePage>() == 40 && align_of::<RawStatePage>() == 1);
     assert!(offset_of!(RawStatePage, base) == 12 && offset_of!(RawStatePage, upto) == 18);
-    assert!(offset_of!(RawStatePage, floor) == 24 && offset_of!(RawStatePage, flags) == 30);
+    assert!(offset_of!(RawStatePage, floor) == 24 && offset_of!(RawStatePage, beyond) == 30);
     assert!(offset_of!(RawStatePage, checks) == CHECKS_AT);
 };
 
@@ -82,6 +83,9 @@ pub struct StateHead {
     /// The highest version of a tombstone (the entry of a removed key) that the sender has forgotten. It still has all
     /// tombstones with higher versions.
     pub floor: u64,
+    /// The number of versions that the sender has after `upto`, or the maximum if there are more. One of them may have
+    /// replaced an entry that the page omits.
+    pub beyond: u16,
 }
 
 impl StateHead {
@@ -103,7 +107,7 @@ impl StateHead {
             base: RawSequence::new(self.base),
             upto: RawSequence::new(self.upto),
             floor: RawSequence::new(self.floor),
-            flags: 0.into(),
+            beyond: self.beyond.into(),
             // An empty page has the sum 0. Each entry adds its own hash.
             checks: 0.into(),
         }
@@ -252,6 +256,7 @@ impl<'a> StatePage<'a> {
             base: self.head.base.get(),
             upto: self.head.upto.get(),
             floor: self.head.floor.get(),
+            beyond: self.head.beyond.get(),
         }
     }
 
@@ -315,11 +320,7 @@ impl<'a> Body<'a> for StatePage<'a> {
                 Some(_) | None => return false,
             }
         }
-        self.head.flags.get() == 0
-            && head.life > 0
-            && head.base < head.upto
-            && rest.is_empty()
-            && (self.count > 0 || self.checks() == 0)
+        head.life > 0 && head.base < head.upto && rest.is_empty() && (self.count > 0 || self.checks() == 0)
     }
 }
 
@@ -338,7 +339,9 @@ pub(crate) struct WholePage<'a> {
 impl<'a> WholePage<'a> {
     /// Returns the head of the page.
     pub(crate) fn head(&self) -> StateHead {
-        StateHead { upto: self.upto, ..self.page.head() }
+        let whole = self.page.head();
+        let beyond = u16::try_from(whole.upto - self.upto + u64::from(whole.beyond)).unwrap_or(u16::MAX);
+        StateHead { upto: self.upto, beyond, ..whole }
     }
 
     /// Returns the number of entries.

@@ -1,0 +1,171 @@
+//! Lets unsets empty a store that has no room for the entries of other members.
+//!
+//! The node's own unsets have a [reserve](crate::state::store::Store::reserve), and their targets go at once. No reserve
+//! suffices for the unsets of others, which may lie behind any number of refused entries. So the node asks for the rest of such a
+//! log, and carries out its removals without storing them. The watermark stays, and everything is fetched again later.
+
+use arrayvec::ArrayVec;
+
+use crate::bounded::LogSlot;
+use crate::context::{Context, Message, Sender};
+use crate::members::Members;
+use crate::state::chains::Descent;
+use crate::state::chores::Chore;
+use crate::state::encoding::{Contribution, Removals};
+use crate::state::repair::serve::WANTS_WINDOW;
+use crate::state::shared::values::is_set;
+use crate::state::store::{LogId, LogKind, Stamp};
+use crate::state::{States, answer};
+use crate::types::{Instant, Phase};
+use crate::wire::{Draft, StateHead, StateWant, WholePage};
+
+/// The number of logs whose rest a node reads at one time.
+const SCANS_MAX: usize = 16;
+
+/// The progress of reading the rest of a log that was refused.
+#[derive(Clone, Copy, Debug)]
+struct Scan {
+    log: LogId,
+    /// The version up to which pages have come without a gap, or `None` after the last one.
+    reached: Option<u64>,
+    /// The number of pages that the last request can still bring.
+    pages_left: u8,
+    /// The answer is refused too, which must not lead to another request before this time.
+    until: Instant,
+}
+
+/// The logs whose rest was asked for last.
+#[derive(Debug, Default)]
+pub(in crate::state) struct Scans(ArrayVec<Scan, SCANS_MAX>);
+
+impl Scans {
+    /// Returns the version after which to ask for a log: `first`, or where the last scan broke off.
+    fn begin(&mut self, now: Instant, (log, first): (LogId, u64), until: Instant) -> Option<u64> {
+        let known = self.0.iter().position(|scan| scan.log == log);
+        let former = match known.or_else(|| self.0.is_full().then_some(0)) {
+            Some(at) if now < self.0[at].until => return None,
+            Some(at) => Some(self.0.remove(at)).filter(|scan| scan.log == log),
+            None => None,
+        };
+        let after = former.and_then(|scan| scan.reached).unwrap_or(0).max(first);
+        self.0.push(Scan { log, reached: Some(after), pages_left: WANTS_WINDOW, until });
+        Some(after)
+    }
+
+    /// Notes a page. Returns whether it ends an answer, and the log goes on.
+    fn advance(&mut self, log: LogId, head: &StateHead) -> bool {
+        let continues =
+            |scan: &&mut Scan| scan.log == log && scan.reached.is_some_and(|it| (head.base..head.upto).contains(&it));
+        let Some(scan) = self.0.iter_mut().find(continues) else { return false };
+        scan.reached = (head.beyond > 0).then_some(head.upto);
+        scan.pages_left = scan.pages_left.checked_sub(1).filter(|left| *left > 0).unwrap_or(WANTS_WINDOW);
+        scan.reached.is_some() && scan.pages_left == WANTS_WINDOW
+    }
+}
+
+fn ask_for_rest(cx: &mut Context, sender: Sender, log: LogId, after: u64) {
+    if sender.slot.is_some() {
+        answer(cx, sender, Message::StateWant { want: StateWant { owner: log.owner, life: log.generation, after } });
+    }
+}
+
+impl States {
+    /// Handles a page that has an entry for which there is no room. That version stays missing, so later comparisons request it
+    /// again, with backoff.
+    pub(in crate::state) fn refuse_page(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (sender, log): (Sender, LogSlot),
+        page: &WholePage<'_>,
+    ) {
+        let (head, record, until) = (page.head(), *self.store.log(log), cx.now() + members.settle_time());
+        cx.counters.state_refused += 1;
+        if self.gaps.find(head.owner, head.life).is_some_and(|index| self.gaps.get(index).has_maybe_removed) {
+            self.chores.add(log, Chore::DropOmitted, 0);
+            self.jobs.wake(cx);
+        }
+        self.gaps.give_up(record.id(), until);
+        if !cx.is_member() {
+            return;
+        }
+        self.apply_unsets_in(cx, members, (sender, log), page);
+        let first = record.needed_after(head.floor);
+        if (head.beyond > 0 || first < head.base)
+            && let Some(after) = self.scans.begin(cx.now(), (record.id(), first), until)
+        {
+            ask_for_rest(cx, sender, record.id(), after);
+        }
+    }
+
+    /// Carries out the tombstones and unsets of a page that lie above the watermark, without storing them.
+    pub(in crate::state) fn apply_unsets_in(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        (sender, log): (Sender, LogSlot),
+        page: &WholePage<'_>,
+    ) {
+        let id = self.store.log(log).id();
+        if self.scans.advance(id, &page.head()) {
+            ask_for_rest(cx, sender, id, page.head().upto);
+        }
+        let (complete, before) = (self.store.log(log).complete, self.store.len());
+        for draft in page.entries().map(|entry| entry.draft).filter(|draft| draft.version > complete) {
+            let unset =
+                draft.nature.shared.then(|| Contribution::read(draft.value)).flatten().filter(|it| it.head.absent);
+            for named in unset.iter().flat_map(Contribution::named_stamps) {
+                self.drop_target_at_once(cx, members, draft.key, named);
+            }
+            if draft.nature.removed || unset.is_some() {
+                self.drop_predecessor(cx, log, &draft);
+            }
+        }
+        if self.store.len() < before {
+            self.sync.reset_wait();
+        }
+    }
+
+    /// Drops the entry that a tombstone or an unset would replace. The floor stays, since the log does not show that yet.
+    fn drop_predecessor(&mut self, cx: &mut Context, log: LogSlot, draft: &Draft<'_>) {
+        let (store, id) = (&self.store, self.store.log(log).id());
+        let held = if draft.nature.shared {
+            store.contributions_by(id, draft.key).next()
+        } else {
+            store.find(id.owner, draft.key)
+        };
+        if let Some(slot) = held.filter(|slot| store.stamp_of(*slot) < id.at(draft.version)) {
+            self.drop_omitted(cx, slot);
+        }
+    }
+
+    /// Drops an entry that an unset names, without the usual wait. Another member's account is left to that member, if it is
+    /// up. Otherwise the unset takes the account's place, and stays while an absent process may have a longer one.
+    pub(in crate::state) fn drop_target_at_once(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        key: &[u8],
+        named: Stamp,
+    ) {
+        let (keys, log) = (self.reader(), named.log());
+        let Some(held) = keys.contribution_in(log, key).filter(|held| named.covers(&held.last_write())) else { return };
+        let (slot, is_own) = (held.slot, self.writers.is_writable(&self.store, log));
+        let has_ended = || keys.writer_slot(&members.table, self.store.get(slot).log()).is_none();
+        let may_go = match log.kind() {
+            LogKind::Checkpoint => false,
+            _ if is_set(&held) && Removals::any_in(held.content) => false,
+            _ if is_own => cx.phase() == Phase::Joined,
+            _ => held.head.absent || held.head.rule.replaces() || cx.life.has_caught_up() && has_ended(),
+        };
+        if !may_go || !Descent::drop_targets_for_page(self, cx, &[slot], None) {
+            return;
+        }
+        if is_own {
+            self.rewrite_own(cx, members, slot, (key, None));
+        } else {
+            self.emit_changed(cx, slot, true);
+            self.drop_obsolete(cx, slot);
+        }
+    }
+}
