@@ -346,7 +346,7 @@ fn state_page(cut: &mut Cut<'_>, count: usize) {
     cut.number(6, "base");
     cut.number(6, "up to");
     cut.number(6, "floor");
-    cut.field(2, |n| format!("flags: {}", ["none"][n as usize]));
+    cut.field(2, |n| format!("beyond {n}"));
     cut.hex(8, "sum of the checks");
     (1..count).for_each(|_| state_entry(cut));
 }
