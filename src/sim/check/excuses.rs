@@ -125,11 +125,7 @@ excuses! {
     SURVIVOR_OF_ZONE = "survivor_of_zone" for "bad_route" in "partitions.md#zones",
 
 
-    /// Like [`Self::SEATS_LOST`]. The members are stranded then.
-    FOLD_WITHOUT_SEATS = "fold_without_seats" for "room" in "partitions.md#a-lost-majority",
-    /// No more than half of the declared voters run.
-    FOLD_WITHOUT_MAJORITY = "fold_without_majority" for "room" in "keys.md#folds",
-    /// Half of all members that there have been no longer run.
+    /// A member says that it is stranded, and half of the voters or of all members no longer run, or have lost their seats.
     FOLD_WHILE_STRANDED = "fold_while_stranded" for "room" in "partitions.md#stranded-agents",
     /// A member holds three times `limits.state_keys`, so that it lacks entries which a fold needs.
     FOLD_IN_FULL_STORE = "fold_in_full_store" for "room" in "keys.md#a-full-store",

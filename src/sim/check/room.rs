@@ -14,20 +14,29 @@ use crate::types::{Instant, MergeRule, Phase, Span};
 const RETENTION_MAX: Span = Span::secs(60);
 
 /// Returns a violation of [`Check::Capacity`] for each member at which a fold still waits, or whose store is full of totals
-/// that a fold would free. The result is valid once [`disquiet`](super::disquiet) finds nothing. `lack_of_seats` says why the
+/// that a fold would free. The result is valid once [`disquiet`](super::disquiet) finds nothing. `lacks_seats` says that the
 /// running voters hold no majority of the seats.
 pub(crate) fn unfolded<O: Observer>(
     world: &World<O>,
-    lack_of_seats: Option<Excuse>,
+    lacks_seats: bool,
     judgements: &mut Judgements,
 ) -> Vec<Violation> {
     if world.network.is_cut() {
         return Vec::new();
     }
     let members: Vec<(HostId, &Node)> = world.running().filter(|(_, node)| node.phase() == Phase::Joined).collect();
-    let is_stranded = may_be_stranded(world) && members.iter().any(|(_, node)| node.stranded().is_some());
-    let excuse = members.iter().find_map(|(_, node)| obstacle(node, &members));
-    let excuse = excuse.or(lack_of_seats).or(is_stranded.then_some(Excuse::FOLD_WHILE_STRANDED));
+    let lacks_majority =
+        lacks_seats || may_be_stranded(world) || members.iter().any(|(_, node)| lacks_voters(node, &members));
+    let excuse = members.iter().find_map(|(_, node)| {
+        first_of([
+            (Excuse::FOLD_WHILE_STRANDED, lacks_majority && node.stranded().is_some()),
+            (Excuse::FOLD_IN_FULL_STORE, lacks_room_for(node, checkpoint_len(node))),
+            (
+                Excuse::FOLD_AWAITS_ABSENT,
+                node.params().down_retention > RETENTION_MAX && node.folding().waits_for.is_some(),
+            ),
+        ])
+    });
     let judge = |(host, node): &(HostId, &Node)| Some((*host, judgements.judge("room", wrong(node), excuse)?));
     violations([(Check::Capacity, members.iter().filter_map(judge).collect())], world.now())
 }
@@ -44,18 +53,12 @@ fn may_be_stranded<O: Observer>(world: &World<O>) -> bool {
     world.hosts().filter(votes).filter(is_member).count() * 2 <= names.len()
 }
 
-/// Returns the reason for which a node cannot fold for long, if there is one.
-fn obstacle(node: &Node, members: &[(HostId, &Node)]) -> Option<Excuse> {
-    let params = node.params();
-    let lacks_majority = params.voters.as_ref().is_some_and(|voters| {
+/// Returns whether no more than half of the voters that a node declares are members.
+fn lacks_voters(node: &Node, members: &[(HostId, &Node)]) -> bool {
+    node.params().voters.as_ref().is_some_and(|voters| {
         let running = members.iter().filter(|(_, member)| voters.include(member.me().tags()));
         running.count() as u32 * 2 <= voters.count()
-    });
-    first_of([
-        (Excuse::FOLD_WITHOUT_MAJORITY, lacks_majority),
-        (Excuse::FOLD_IN_FULL_STORE, lacks_room_for(node, checkpoint_len(node))),
-        (Excuse::FOLD_AWAITS_ABSENT, params.down_retention > RETENTION_MAX && node.folding().waits_for.is_some()),
-    ])
+    })
 }
 
 fn wrong(node: &Node) -> Option<String> {

@@ -208,7 +208,7 @@ impl Stage {
         if let Some(promises) = &self.promises {
             found.extend(promises.unsettled(&self.world, judgements));
             found.extend(judge_watchers(&self.world, judgements));
-            found.extend(unfolded(&self.world, promises.lack_of_seats(), judgements));
+            found.extend(unfolded(&self.world, promises.lacks_seats(), judgements));
         }
         found
     }

@@ -28,8 +28,8 @@ pub(crate) struct Fences {
     /// The last time at which the first seats could not be agreed, because not all declared voters ran.
     incomplete_at: Option<Instant>,
     pub(super) seats: Seats,
-    /// The reason why the running voters held no majority of the seats at the last look.
-    pub(super) lack_of_seats: Option<Excuse>,
+    /// Whether the running voters held no majority of the seats at the last look.
+    pub(super) lacks_seats: bool,
 }
 
 /// Returns whether the fence of the node on a host is valid now. The process may be paused.
@@ -77,7 +77,7 @@ impl Fences {
             || conditions.instances.iter().any(|one| one.ended_at.is_some() && is_voter(world, one.host));
         let is_lost = had_faults && Promises::are_seats_lost(conditions.members(world).map(|(_, node)| node));
         // Voters without fences have seats too, on which folds depend.
-        self.lack_of_seats = is_lost.then_some(Excuse::FOLD_WITHOUT_SEATS);
+        self.lacks_seats = is_lost;
         if is_lost {
             self.lost_at = Some(world.now());
         }

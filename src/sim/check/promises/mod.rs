@@ -194,9 +194,9 @@ impl Promises {
         self.sides.fallen(world, &self.conditions, judgements)
     }
 
-    /// Returns the reason why the running voters hold no majority of the seats, although they are a majority.
-    pub const fn lack_of_seats(&self) -> Option<Excuse> {
-        self.fences.lack_of_seats
+    /// Returns whether the running voters hold no majority of the seats, although they are a majority.
+    pub const fn lacks_seats(&self) -> bool {
+        self.fences.lacks_seats
     }
 
     /// Returns whether some keys that were written only once have not reached all members yet, although they must.
