@@ -164,7 +164,7 @@ groups:
 
       - alert: BruitLimitNearlyReached
         expr: |
-          bruit_limit_used{limit=~"members|text_bytes|topics|state_owners|state_keys|state_bytes|watches|averages"}
+          bruit_limit_used{limit=~"members|text_bytes|topics|state_keys|state_bytes|watches|averages"}
             / bruit_limit_max > 0.8
         for: 10m
         labels:

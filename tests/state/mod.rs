@@ -17,6 +17,7 @@ mod gone;
 mod hot_keys;
 mod join;
 mod lives;
+mod logs;
 mod long;
 mod long_generations;
 mod long_work;

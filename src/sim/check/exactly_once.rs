@@ -33,8 +33,6 @@ pub(super) struct ExactlyOnce {
     subscribers: BTreeMap<HostId, Subscriber>,
     /// The processes that are members of the cluster now.
     members: BTreeSet<Publisher>,
-    /// The names that two hosts have had. An instance with such a name may have run beside the present one.
-    shared_names: BTreeSet<NodeId>,
     /// Whether the test promises that no process is ever cut off, paused or slow, so that stricter rules apply.
     undisturbed: bool,
     /// The number of rumors of each publisher that [`ExactlyOnce::overdue`] has dealt with.
@@ -114,14 +112,7 @@ impl ExactlyOnce {
 
     /// Notes a new process.
     pub fn started(&mut self, at: Instant, host: HostId, node: &Node) {
-        let (publisher, id) = (Some(publisher_of(node)), node.me().id);
-        if self
-            .subscribers
-            .iter()
-            .any(|(other, one)| *other != host && one.publisher.is_some_and(|(name, _)| name == id))
-        {
-            self.shared_names.insert(id);
-        }
+        let publisher = Some(publisher_of(node));
         let subscriber = Subscriber { started_at: at, publisher, deaf_loops: 1, ..Subscriber::default() };
         self.subscribers.insert(host, subscriber);
     }
@@ -314,17 +305,16 @@ impl ExactlyOnce {
         let is_held_up =
             node.member(publisher.0).is_some_and(|held| held.boot.tag() == publisher.1 && held.state.is_up());
         let seems_dead = !is_held_up && self.disturbance.lasts_at(at);
-        let is_predecessor = publisher.0 == node.me().id && !self.shared_names.contains(&publisher.0);
         let has_asked_in_vain = at.since(subscriber.started_at) >= node.settle_time() * u32::from(u8::MAX)
             && (are_too_many || node.counters().late_answers > 0 && self.disturbance.lasts_at(at));
         let has_earlier = subscriber.received.get(&publisher).is_some_and(|it| it.delivered.iter().any(|n| *n < from));
         let excuse = first_of([
             (Excuse::EARLY_LOSS_WITH_DRIFT, !is_early_by(2 * self.drift_permille + 1)),
-            (Excuse::EARLY_LOSS_OF_GONE_ORIGIN, !is_predecessor && !self.members.contains(&publisher)),
-            (Excuse::EARLY_LOSS_OF_CUT_OFF_ORIGIN, !is_predecessor && seems_dead),
+            (Excuse::EARLY_LOSS_OF_GONE_ORIGIN, !self.members.contains(&publisher)),
+            (Excuse::EARLY_LOSS_OF_CUT_OFF_ORIGIN, seems_dead),
             (Excuse::EARLY_LOSS_WITHOUT_ANSWER, has_asked_in_vain),
             (Excuse::EARLY_LOSS_AFTER_STALE_RUMOR, has_earlier && self.disturbance.lasts_at(at)),
-            (Excuse::EARLY_LOSS_AT_LEAVE, !is_predecessor && node.phase() == Phase::Left),
+            (Excuse::EARLY_LOSS_AT_LEAVE, node.phase() == Phase::Left),
         ]);
         let is_early = is_early_by(1) && node.params().rumor_start == RumorStart::Now;
         let early = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));

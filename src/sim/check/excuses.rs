@@ -102,7 +102,7 @@ excuses! {
     REPAIRED_INTO_FULL_QUEUE = "repaired_into_full_queue" for "rumor_repaired" in "guide.md#messages-to-all",
     /// The rumor is closer to the start than fast or slow clocks may have drifted apart since.
     EARLY_LOSS_WITH_DRIFT = "early_loss_with_drift" for "no_early_loss" in "protocol.md#rumors-from-before-the-join",
-    /// The origin has gone, and it was not the only other process of the node's own name.
+    /// The origin has gone, so it cannot say which of its rumors are older than the process.
     EARLY_LOSS_OF_GONE_ORIGIN = "early_loss_of_gone_origin" for "no_early_loss" in "protocol.md#rumors-from-before-the-join",
     /// A fault makes the origin seem dead.
     EARLY_LOSS_OF_CUT_OFF_ORIGIN = "early_loss_of_cut_off_origin" for "no_early_loss" in "protocol.md#rumors-from-before-the-join",

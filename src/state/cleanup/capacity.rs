@@ -230,9 +230,12 @@ impl States {
         let draft = Draft { version: 1, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
         self.make_room(cx, members, &draft, &Replaced::new(), room)?;
         self.release_old_logs(cx, members);
+        // An empty log of another process gives way, even if that process is up.
         if self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits)
             && room == Room::ToWrite
             && !self.reader().overwrites_value(&draft)
+            && !self
+                .release_oldest_log(|log| log.owner != cx.me.id && !log.is_writable && log.owner_down_since < cx.now())
         {
             self.note_refusal(cx, members);
             return Err(no_log_refusal(cx));

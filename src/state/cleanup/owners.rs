@@ -88,7 +88,7 @@ impl States {
 
     /// Releases an empty log for which `may_go` returns `true`. Among those that it finds, takes the one whose owner has
     /// been gone for longest, or that was added first if the owner is up. Returns whether there was one.
-    fn release_oldest_log(&mut self, may_go: impl Fn(&Log) -> bool) -> bool {
+    pub(super) fn release_oldest_log(&mut self, may_go: impl Fn(&Log) -> bool) -> bool {
         let mut longest = None;
         sample_logs(&self.store, &mut self.next_released, SEARCHED_LOGS, |log| {
             let record = self.store.log(log);

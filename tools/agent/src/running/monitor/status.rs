@@ -30,8 +30,7 @@ const MESSAGES: [(&str, &str); 4] = [
 ];
 /// The limits at which the node refuses new entries. When another limit is reached, old entries make room for new ones,
 /// or the node waits a moment.
-const REFUSING: [&str; 8] =
-    ["members", "text_bytes", "topics", "state_owners", "state_keys", "state_bytes", "watches", "averages"];
+const REFUSING: [&str; 7] = ["members", "text_bytes", "topics", "state_keys", "state_bytes", "watches", "averages"];
 /// The event loop's counters of lost datagrams, each with the reason in words.
 const LOST: [(&str, &str); 9] = [
     ("kernel_drops", "arrived faster than the agent read them; raise net.recv_buffer"),
