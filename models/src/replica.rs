@@ -203,13 +203,11 @@ impl Replica {
 
     /// Returns whether a part can go before its log does.
     fn is_spent(&self, rules: Rules, log: LogId, part: &Part) -> bool {
-        match part.share().filter(|share| !self.checkpoint.is_void(share.log)) {
-            Some(share) => self.shows_effect(&share),
-            None => {
-                let is_passed = part.written <= self.checkpoint.era() || !rules.has(Rule::AppliedUnsetsStay);
-                is_passed && self.checkpoint.has_applied(log, part)
-            }
+        if let Some(share) = part.share().filter(|share| !self.checkpoint.is_void(share.log)) {
+            return self.shows_effect(&share);
         }
+        let is_passed = part.written <= self.checkpoint.era() || !rules.has(Rule::AppliedUnsetsStay);
+        is_passed && self.checkpoint.has_applied(log, part)
     }
 }
 

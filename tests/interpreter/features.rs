@@ -3,7 +3,7 @@
 use bruit::seal::Sealing;
 use bruit::sim::Build;
 use bruit::sim::check::Checks;
-use bruit::sim::swarm::{Load, Stage, numbered_keys, tagged_voters};
+use bruit::sim::swarm::{Chore, Load, Stage, numbered_keys, tagged_voters};
 use bruit::{ConfigError, Params, Span, Voters, ZoneLinks};
 
 use super::{Interpreter, Printed, after, class_named, number, span};
@@ -89,6 +89,10 @@ impl Interpreter {
             ("drift", [ppm]) => self.world().set_clock_rate(host, ppm.parse().map_err(|_| "how many millionths?")?),
             ("traffic", ["questions", every, count]) => {
                 self.stage().add_traffic(host, Load::Questions, span(every)?, number(count)?);
+            }
+            ("traffic", [name, every, count]) => {
+                let (chore, _) = Chore::ALL.into_iter().find(|(_, known)| known == name).ok_or("which chore?")?;
+                self.stage().add_traffic(host, Load::Churn(chore), span(every)?, number(count)?);
             }
             ("traffic", [kind, class, every, count]) => {
                 let load = match *kind {

@@ -14,7 +14,7 @@
 //! keyfile N,M A   drift A MILLIONTHS (of its clock's rate)
 //! traffic A rumors|writes|many-writes CLASS EVERY COUNT (in the background of `run`)   fill A FIRST COUNT (new shared keys)
 //! traffic A questions EVERY COUNT   tally A COUNT (adds 1 to the counters tally0, tally1 ..)   remove-missing A
-//! force-voters-gone A
+//! traffic A visitors|windows|values|leases|job|flood-values|flood-counters|sweep EVERY COUNT   force-voters-gone A
 //! hand-over A WITHIN (its keys, before it leaves)   remove-zone A ZONE   voters N (declares them at all hosts)
 //! retag A VALUE (of the tag `version`)   disk A full|free|back-up|restore|damage (`crash A silent` cuts its power)
 //! disk A read-error a|b (its next start cannot read that file, and is tried again)

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use bruit::sim::check::{Checks, Promise};
-use bruit::sim::swarm::{Load, Stage};
+use bruit::sim::swarm::{Chore, Load, Stage};
 use bruit::sim::{Death, Fate, HostId, Observer, Passing, Spec};
 use bruit::wire::Kind;
-use bruit::{Class, Config, Event, Order, Params, SharedOp, SharedWrite, Span, Voters};
+use bruit::{Class, Config, Event, Limits, Order, Params, SharedOp, SharedWrite, Span, Voters};
 
 /// The rate of a clock that nearly stands still.
 const STANDING: i32 = -990_000;
@@ -84,6 +84,36 @@ fn a_key_that_vanishes_is_detected_under_any_fault() {
     let unset = SharedWrite { key: b"once0", op: SharedOp::Unset, rule: None, class: Class::Normal, wall_ms: 0 };
     stage.world.write_shared(b, unset).expect("a key can always be unset");
     assert_broken_within(stage, 2, Promise::KeysSurvive);
+}
+
+/// Returns a calm cluster of two nodes with small stores and a short retention.
+fn with_small_stores() -> (Stage, HostId) {
+    let config = Config { down_retention: Duration::from_secs(15), ..Config::default() };
+    let params = Params::new(&config, &Limits { state_keys: 64, ..Limits::default() }).expect("good settings");
+    let mut stage = stage();
+    let a = stage.world.start(&Spec::new("a", params.clone()), &[]).expect("a good name");
+    stage.world.start(&Spec::new("b", params), &[stage.world.addr(a)]).expect("a good name");
+    stage.run_for(Span::secs(20));
+    (stage, a)
+}
+
+#[test]
+fn a_refusal_with_few_live_keys_is_detected() {
+    let (mut stage, a) = with_small_stores();
+    // The promise does not know of these keys.
+    assert!(stage.fill(a, 0, 100) < 100);
+    stage.add_traffic(a, Load::Churn(Chore::Values), Span::secs(1), 1);
+    assert_broken_within(stage, 1, Promise::NoRefusal);
+}
+
+#[test]
+fn a_store_that_stays_full_is_detected() {
+    let (mut stage, a) = with_small_stores();
+    stage.add_traffic(a, Load::Churn(Chore::FloodValues), Span::secs(1), 1);
+    stage.run_for(Span::secs(5));
+    drop_secretly(&mut stage, |passing| passing.has(Kind::StatePage));
+    stage.add_traffic(a, Load::Churn(Chore::Sweep), Span::secs(10), 12);
+    assert_broken_within(stage, 120, Promise::CanBeEmptied);
 }
 
 #[test]

@@ -54,6 +54,9 @@ const KEY_SCENES_ONE_IN: u32 = 2;
 const SIDES_SALT: u64 = 0x7369_6465;
 /// Among the histories that consist of scenes, one in this many is about the small side of a long partition.
 const SMALL_SIDES_ONE_IN: u32 = 6;
+/// One in this many histories is about the room in small stores: those whose seeds leave this remainder.
+const ROOM_ONE_IN: u64 = 12;
+const ROOM_REMAINDER: u64 = 5;
 /// One in this many histories has questions.
 const QUESTIONS_ONE_IN: u32 = 4;
 /// The value of `limits.state_keys` with which a few restarts of writers fill most of a store.
@@ -85,13 +88,16 @@ impl History {
     /// otherwise healthy. There the conditions of most [promises](crate::sim::check::Promise) are met. The others are
     /// the [plan of the seed](Plan::draw) with up to two scenes among its faults. Plans that test stricter rules get no
     /// scenes and no zones, since these rules would no longer apply. Half of the other histories also have scenes about
-    /// shared keys.
+    /// shared keys. Every twelfth history is instead about the room in small stores.
     #[must_use]
     pub fn draw(seed: u64, size: Size) -> Self {
         let mut rng = Rng::from_seed(seed ^ SALT);
         let is_scenes_only = seed.is_multiple_of(SCENES_ONLY_ONE_IN);
         if is_scenes_only && Rng::from_seed(seed ^ SIDES_SALT << 32).below(SMALL_SIDES_ONE_IN) == 0 {
             return Self::of_small_sides(rng, seed, size);
+        }
+        if seed % ROOM_ONE_IN == ROOM_REMAINDER {
+            return Self::of_room(rng, seed, size);
         }
         let mut plan = if is_scenes_only { healthy_cluster(&mut rng, seed, size) } else { Plan::draw(seed, size) };
         let is_strict = !is_scenes_only && (plan.is_undisturbed() || plan.is_orderly());
@@ -202,6 +208,32 @@ impl History {
         let (mut steps, buried) = scenes.finish();
         steps.sort_by_key(|(at, _)| *at);
         Self { setting: Plan { buried, ..plan }, features, steps }
+    }
+
+    /// Draws a history in which shared keys come and go in small stores, or in which these overflow.
+    fn of_room(mut rng: Rng, seed: u64, size: Size) -> Self {
+        let overflows = rng.below(4) == 0;
+        let mut plan = healthy_cluster(&mut rng, seed, size);
+        // It takes four full stores to exceed what a node holds for others.
+        plan.nodes = plan.nodes.clamp(3 + u32::from(overflows), 5);
+        // With a long retention no fold comes, so the writers must clean up. With a short one, folds must go on.
+        let is_short = overflows || rng.below(3) == 0;
+        plan.config.down_retention =
+            if is_short { Duration::from_secs(15) } else { Config::new(plan.profile).down_retention };
+        let (state_keys, default) = (one_of(&mut rng, &[64, 64, 128]), Limits::default());
+        let state_bytes = state_keys * (default.state_bytes / default.state_keys);
+        plan.limits = Limits { state_keys, state_bytes, ..plan.limits };
+        let mut features = Features { is_crowded: true, ..Features::draw(&mut rng, &plan, false) };
+        features.draw_folders(&mut rng);
+        features.draw_steps(&mut rng);
+        features.seeds = Some(3);
+        let scenes = Scenes::new(rng, &plan, &features);
+        let mut steps = if overflows { scenes.draw_overflow() } else { scenes.draw_churn() };
+        steps.sort_by_key(|(at, _)| *at);
+        plan.buried.extend(
+            steps.iter().filter_map(|(_, step)| if let Step::Job(host, _) = step { Some(*host) } else { None }),
+        );
+        Self { setting: plan, features, steps }
     }
 
     /// Sometimes lets a few nodes ask questions while the other steps happen, and for a while after them.

@@ -17,6 +17,7 @@
 //! kinds of them are frequent. So a common fault does not hide a rare one in every plan.
 
 mod act;
+mod churn;
 mod features;
 mod forge;
 mod history;
@@ -37,6 +38,7 @@ mod tiny_limits;
 
 pub use super::keys::numbered_keys;
 pub use act::{Act, Deed, SharedDeed, value_of, value_within};
+pub use churn::Chore;
 pub use features::Features;
 pub use forge::{NOBODY as JUNK_FROM, junk};
 pub use history::History;

@@ -44,7 +44,7 @@ impl Script {
             let Limits { suspects, outbox, events, seeds, .. } = plan.limits;
             script.push_command(&format!("limits suspects={suspects} outbox={outbox} events={events} seeds={seeds}"));
         }
-        if state_value != Limits::default().state_value {
+        if (state_value, state_bytes) != (Limits::default().state_value, Limits::default().state_bytes) {
             script.push_command(&format!("limits state_value={state_value} state_bytes={state_bytes}"));
         }
         if let Some(after) = history.features.down_after {

@@ -3,12 +3,14 @@
 
 use std::sync::Arc;
 
+use super::churn::{Chore, Churn};
 use super::quiz::{PATIENCE, Quiz};
 use crate::config::Voters;
 use crate::node::{Input, Node};
 use crate::rumors::Publication;
 use crate::sim::check::{
-    CheckedWorld, Checks, Excuse, Judgements, Promise, Promises, Violation, judge_agreement, judge_watchers, unfolded,
+    Check, CheckedWorld, Checks, Excuse, Judgements, Promise, Promises, Violation, judge_agreement, judge_watchers,
+    unfolded,
 };
 use crate::sim::{Bounds, Coverage, HostId, World};
 use crate::state::{SharedOp, SharedWrite, Stamp, Write};
@@ -29,6 +31,8 @@ pub enum Load {
     Questions,
     /// New values of 64 of its own keys in turn, with this class. So each value lasts long enough to enter the digests.
     ManyWrites(Class),
+    /// Writes of shared keys that come and go.
+    Churn(Chore),
 }
 
 /// The background traffic of one host.
@@ -50,6 +54,7 @@ pub struct Stage {
     streams: Vec<Stream>,
     /// `None` until the first question.
     quiz: Option<Quiz>,
+    churn: Churn,
     /// The version of the write that [`Stage::ask_disks`] has last asked about.
     asked_version: u64,
 }
@@ -62,7 +67,7 @@ impl Stage {
         world.checked_calls.get_or_insert_default();
         #[cfg(feature = "net")]
         let world = world.with_views();
-        Self { world, promises: None, streams: Vec::new(), quiz: None, asked_version: 0 }
+        Self { world, promises: None, streams: Vec::new(), quiz: None, churn: Churn::default(), asked_version: 0 }
     }
 
     /// Checks each [`Promise`] too. Call this before time passes.
@@ -209,6 +214,14 @@ impl Stage {
             found.extend(promises.unsettled(&self.world, judgements));
             found.extend(judge_watchers(&self.world, judgements));
             found.extend(unfolded(&self.world, promises.lacks_seats(), judgements));
+            let at = self.world.now();
+            let miscounts = self.churn.miscounts(&self.world, promises).into_iter();
+            found.extend(miscounts.map(|(host, what)| Violation {
+                check: Check::Replicas,
+                at,
+                host: Some(host),
+                what,
+            }));
         }
         found
     }
@@ -274,6 +287,7 @@ impl Stage {
                     }
                 }
             }
+            Load::Churn(chore) => self.churn.work(&mut self.world, host, chore, left == 1),
             Load::Questions => self.quiz.get_or_insert_with(|| Quiz::new(&self.world)).ask(&mut self.world, host),
             Load::Writes(class) | Load::ManyWrites(class) => {
                 let key = if load == Load::Writes(class) { "busy".to_owned() } else { format!("busy{}", left % 64) };

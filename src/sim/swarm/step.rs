@@ -31,6 +31,9 @@ pub enum Step {
     Fill(u32, u32),
     /// The node adds 1 to this many counters, which get no other writes.
     Tally(u32, u32),
+    /// A process starts on this host, which is new or down, and adds to a counter once it is ready. Then it dies in this way, or
+    /// else leaves in good order.
+    Job(u32, Option<Death>),
     /// The node writes a shared key, with a value from which the oracle can tell whether the write counts.
     Share(u32, Share),
     /// The route between the node and all members of a zone fails.
@@ -97,6 +100,7 @@ impl Step {
         "traffic",
         "fill",
         "tally",
+        "job",
         "share",
         "bad_route",
         "split_zones",
@@ -135,6 +139,7 @@ impl Step {
             Self::Traffic(..) => "traffic",
             Self::Fill(..) => "fill",
             Self::Tally(..) => "tally",
+            Self::Job(..) => "job",
             Self::Share(..) => "share",
             Self::BadRoute(..) => "bad_route",
             Self::SplitZones(..) => "split_zones",

@@ -17,7 +17,7 @@ use super::disturbance::Disturbance;
 use super::{Check, Checks, Excuse, Judgements, Violation};
 use crate::events::{Key, MemberRef};
 use crate::sim::{Coverage, FolderEvent, HostId, World};
-use crate::types::{Instant, Span};
+use crate::types::{BootId, Instant, Span};
 use conditions::Conditions;
 use fences::Fences;
 use keys::Keys;
@@ -90,6 +90,11 @@ promises! {
     LargerSideKeeps = "larger_side_keeps" as Replicas,
     /// A process that was declared dead does not take its name back from a healthy one that has replaced it.
     SuccessorStays = "successor_stays" as FalseDeath,
+    /// No write is refused while the live keys take less than half of the store, and the totals of the writers that have
+    /// ended within `down_retention`, or since a node was stranded, fit beside them.
+    NoRefusal = "no_refusal" as Capacity,
+    /// A full store can be emptied by unsets, after which all members agree and are ready.
+    CanBeEmptied = "can_be_emptied" as Capacity,
 }
 
 impl Promise {
@@ -197,6 +202,11 @@ impl Promises {
     /// Returns whether the running voters hold no majority of the seats, although they are a majority.
     pub const fn lacks_seats(&self) -> bool {
         self.fences.lacks_seats
+    }
+
+    /// Returns whether a process has ended without an attempt to hand its keys over.
+    pub fn has_ended_abruptly(&self, boot: BootId) -> bool {
+        self.conditions.instances.iter().any(|instance| instance.boot == boot && instance.is_abrupt)
     }
 
     /// Returns whether some keys that were written only once have not reached all members yet, although they must.

@@ -396,6 +396,7 @@ impl<'a> Player<'a> {
             Step::Traffic(number, load, every, count) => self.add_traffic(number, load, every, count),
             Step::Fill(number, count) => self.fill(number, count),
             Step::Tally(number, count) => self.tally(number, count),
+            Step::Job(number, death) => self.run_job(number, death),
             Step::Share(number, share) => self.share(number, &share),
             Step::BadRoute(number, zone, ways) => self.spoil_route(number, zone, ways),
             Step::SplitZones(from, to, ways) => self.split_zones(from, to, ways),
@@ -436,8 +437,9 @@ impl<'a> Player<'a> {
                 self.stage.world.observer.1.count("feature", "many_writes");
                 ("many-writes", class)
             }
-            Load::Questions => {
-                self.script.push_command(&format!("traffic n{number} questions {} {count}", time(every)));
+            Load::Questions | Load::Churn(_) => {
+                let kind = if let Load::Churn(chore) = load { chore.name() } else { "questions" };
+                self.script.push_command(&format!("traffic n{number} {kind} {} {count}", time(every)));
                 return Some(());
             }
         };

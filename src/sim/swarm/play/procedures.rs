@@ -3,10 +3,10 @@
 
 use super::{PlannedHost, Player, ProcessState, names};
 use crate::node::{Handover, Node};
-use crate::sim::HostId;
 use crate::sim::check::{CheckedWorld, Promises};
 use crate::sim::swarm::script::time;
-use crate::sim::swarm::tagged_voters;
+use crate::sim::swarm::{Chore, Load, tagged_voters};
+use crate::sim::{Death, HostId};
 use crate::types::{Instant, Phase, Span};
 
 /// An operator gives up waiting after this many probe intervals.
@@ -70,6 +70,21 @@ impl Player<'_> {
         self.restart(number, None)?;
         self.await_start(number);
         Some(())
+    }
+
+    pub(super) fn run_job(&mut self, number: u32, death: Option<Death>) -> Option<()> {
+        if self.hosts.contains_key(&number) {
+            self.restart(number, None)?;
+        } else {
+            self.start(number, number);
+        }
+        self.await_start(number);
+        self.add_traffic(number, Load::Churn(Chore::Job), self.interval, 1);
+        self.wait(self.interval / LOOKS_PER_INTERVAL);
+        match death {
+            Some(death) => self.crash(number, death),
+            None => self.stop(number).map(drop),
+        }
     }
 
     pub(super) fn retag(&mut self, number: u32, value: u8) -> Option<()> {

@@ -6,6 +6,7 @@ mod folders;
 mod hosts;
 mod keys;
 mod returns;
+mod room;
 mod small_sides;
 mod steady;
 
@@ -175,6 +176,9 @@ impl<'a> Scenes<'a> {
     /// Gives all members a quota, each with a period of its own, and crashes one of them.
     fn crash_under_quotas(&mut self) {
         let (victim, runs) = (self.member(), Span::millis(self.one_of(&[10, 20, 50])));
+        // The promise holds only on links that lose nothing.
+        self.add(Act::Loss(0));
+        self.wait(CALM_INTERVALS);
         for host in self.members.clone() {
             self.add(Act::Throttle(host, runs));
             self.at = self.at + Span::millis(self.one_of(&[0, 0, 25, 60]));
@@ -185,6 +189,7 @@ impl<'a> Scenes<'a> {
         self.wait(28);
         self.members.clone().into_iter().for_each(|host| self.add(Act::Resume(host)));
         self.add(Act::Restart(victim, None));
+        self.add(Act::Loss(self.plan.within.loss_permille));
     }
 
     /// Lets a member miss rumors in a short cut, while another one goes on publishing. The origin may then restart.
