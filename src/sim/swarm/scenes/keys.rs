@@ -35,7 +35,7 @@ impl Scenes<'_> {
             (2 * has_folders, Self::bad_disk),
             (3 * u32::from(self.features.is_crowded), Self::return_after_fold),
             (3 * has_folders, Self::boot_with_wrong_clock),
-            (3 * u32::from(self.features.is_crowded), Self::restart_between_votes),
+            (3 * u32::from(self.features.is_crowded), Self::restart_amid_question),
         ];
         for _ in 0..=self.rng.below(3) {
             self.one_of_weighted(&scenes)(self);
@@ -48,8 +48,8 @@ impl Scenes<'_> {
     }
 
     /// Lets a fold stall, because one host hears only a few members, and so probably not the leader. When the others
-    /// have voted, that host writes and restarts.
-    fn restart_between_votes(&mut self) {
+    /// have answered, that host writes and restarts.
+    fn restart_amid_question(&mut self) {
         let (unasked, relay, churning) = (self.member(), self.member(), self.member());
         for from in self.members.clone() {
             if from != unasked && from != relay {

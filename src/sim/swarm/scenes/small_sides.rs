@@ -17,8 +17,12 @@ impl Scenes<'_> {
         let writer = self.member();
         let tallies = self.plan.limits.state_keys * self.one_of(&[4, 6, 6]) / 8;
         self.add(Step::Tally(writer, tallies));
+        self.add(Step::Roll(writer));
         for _ in 0..self.one_of(&[1, 1, 2]) {
             self.wait(CALM_INTERVALS);
+            // Only a log whose writer has ended is worth a fold. This one is too young until the sides have parted.
+            self.add(Step::Tally(writer, self.plan.limits.state_keys / 8));
+            self.add(Step::Roll(writer));
             self.small_side(writer);
             self.wait(CALM_INTERVALS * 2);
         }
