@@ -89,7 +89,7 @@ impl Churn {
             self.is_job_doomed = true;
         }
         self.reap_jobs(record)?;
-        if now >= self.job_at && self.jobs.len() < JOBS_MAX {
+        while now >= self.job_at && self.jobs.len() < JOBS_MAX {
             self.job_at += JOB_EVERY;
             self.start_job(fleet, record)?;
         }

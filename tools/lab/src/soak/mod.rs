@@ -203,6 +203,7 @@ impl Soak<'_> {
             if now >= sample_at {
                 sample_at += sample_every;
                 self.outcome.memory.extend(self.fleet.process(FIRST).map(|first| first.memory()).transpose()?);
+                self.record.note(format_args!("the first agent has {:?}", self.outcome.memory.last()));
             }
             progress.show(format_args!("{} s of {} s", now.as_secs(), end.as_secs()));
             std::thread::sleep(STEP);

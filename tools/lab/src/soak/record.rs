@@ -60,8 +60,9 @@ impl Record {
         self.note(format_args!("{act}: {details}"));
     }
 
-    /// Counts a refusal. Quoted names are removed, so that equal refusals for different keys are counted together.
+    /// Counts a refusal, and writes it into the journal. Quoted names are removed, so that equal refusals for different keys are counted together.
     pub fn refuse(&mut self, act: &str, message: &str) {
+        self.note(format_args!("{act} is refused: {message}"));
         let message = message.lines().next().unwrap_or_default().split('`').step_by(2).collect::<Vec<_>>().join("..");
         *self.refusals.entry(format!("{act}: {message}")).or_default() += 1;
     }
