@@ -83,6 +83,11 @@ impl Scenes<'_> {
         }
         let pause = self.one_of(&[2, 10, 30]);
         self.wait(pause);
+        // No writer cleans up after a restart, and only data folders keep the stores full through it.
+        if self.features.builds.iter().all(|build| build.has_folder()) {
+            self.add(Step::PowerCut);
+            (0..self.plan.nodes).for_each(|host| self.add(Act::Restart(host, None)));
+        }
         self.add(Act::Heal);
         self.wait(CALM_INTERVALS * 2);
         if self.rng.below(2) == 0 {
