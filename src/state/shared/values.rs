@@ -282,9 +282,6 @@ impl<'a> Reader<'a> {
                 (named, partly_unset) = self.named_in_batch(key, nth);
             }
             if partly_unset.get(nth) {
-                if held.cleaned_from.is_some() && self.is_superseded(&held) {
-                    return (held, true);
-                }
                 held = held.cut_at(self.unset_upto(&held));
             }
             (held, named.get(nth) || self.store.is_marked(held.slot) || self.has_only_outdated_copies(&held, |_| true))
@@ -295,24 +292,26 @@ impl<'a> Reader<'a> {
     /// Returns two bits for each entry of a shared key, in the batch that begins at `first`: whether the entry is
     /// overwritten, and whether an unset may have removed its earlier additions.
     fn named_in_batch(self, key: &[u8], first: usize) -> (BatchBits, BatchBits) {
-        let mut batch = ArrayVec::<(LogId, EntrySlot, u16), BATCH>::new();
+        let mut batch = ArrayVec::<(LogId, u64, EntrySlot, u16), BATCH>::new();
         batch.extend(
             self.contributions_to(key)
                 .skip(first)
                 .take(BATCH)
                 .zip(0..)
-                .map(|(held, nth)| (held.stamp.log(), held.slot, nth)),
+                .map(|(held, nth)| (held.stamp.log(), held.last_write().version, held.slot, nth)),
         );
         batch.sort_unstable();
         let (mut named, mut partly_unset) = (BatchBits::NONE, BatchBits::NONE);
         for namer in self.with_stamps(key) {
             for target in namer.named_stamps() {
-                let Ok(at) = batch.binary_search_by_key(&target.log(), |(log, ..)| *log) else { continue };
-                let (_, slot, nth) = batch[at];
-                if target.version >= self.store.get(slot).version() && slot != namer.slot {
-                    named.set(nth.into());
-                } else if namer.stamp.log().kind() == LogKind::Totals {
-                    partly_unset.set(nth.into());
+                // A log may have many unsets of one key.
+                let end =
+                    batch.partition_point(|(log, version, ..)| (*log, *version) <= (target.log(), target.version));
+                let covered = batch[..end].iter().rev().take_while(|(log, ..)| *log == target.log());
+                covered.filter(|(.., slot, _)| *slot != namer.slot).for_each(|(.., nth)| named.set((*nth).into()));
+                let later = batch.get(end).filter(|(log, ..)| *log == target.log());
+                if let (Some((.., nth)), LogKind::Totals) = (later, namer.stamp.log().kind()) {
+                    partly_unset.set((*nth).into());
                 }
             }
         }
