@@ -131,7 +131,7 @@ fn attributes(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
     network
 }
 
-/// An owner of attributes changes a tag once for every sixteenth key that the store may have. Each change leaves a log.
+/// An owner of attributes changes a tag once for every sixteenth key that the store may have.
 fn generations(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
     let (mut network, mut version) = (cluster(meter, 4, keys), 0);
     let mut retag = |network: &mut Network<'_>, times: u32, pause_ms: u64| {
@@ -159,7 +159,7 @@ fn generations(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
     network.phase = "a newcomer copies all logs, and the owner restarts";
     network.start(2);
     network.agree();
-    assert!(network.node(2).state_used().1 > keys / 16);
+    assert!(network.node(2).state_used().1 < 8, "former generations leave no logs");
     network.start(3);
     network.agree();
     assert_eq!(attribute_count(network.node(3)), 1);

@@ -3,7 +3,7 @@
 
 use super::disk::estimates::Estimates;
 use super::installed::Installed;
-use super::store::{LogId, Store};
+use super::store::{HEADER_KEY, LogId, Store};
 use crate::types::NodeId;
 
 /// The store, with all that decides which of its entries count.
@@ -22,8 +22,11 @@ impl Reader<'_> {
         held.unwrap_or_else(|| self.installed.folded_version(self.store, LogId { owner, generation }))
     }
 
-    /// Returns the number of entries in the store that have not lapsed.
+    /// Returns the number of entries in the store that have not lapsed, without the headers of logs.
     pub(crate) fn live_len(self) -> u32 {
-        self.store.held_slots().filter(|slot| !self.estimates.has_lapsed(*slot)).count() as u32
+        self.store
+            .held_slots()
+            .filter(|slot| !self.estimates.has_lapsed(*slot) && self.store.key(*slot) != HEADER_KEY)
+            .count() as u32
     }
 }

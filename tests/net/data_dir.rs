@@ -53,6 +53,12 @@ fn read(node: &Handle, owner: &str, key: &str) -> Option<Vec<u8>> {
     node.value(bruit::NodeId::from_name(owner), key.as_bytes()).expect("it runs").map(|held| held.value)
 }
 
+/// Whether a file has the first write of the attribute `k`. The head of a contribution lies between its key and its value.
+fn has_attribute(file: &[u8], value: &str) -> bool {
+    const HEAD: usize = 12;
+    file.windows(1 + HEAD + value.len()).any(|bytes| bytes[0] == b'k' && bytes.ends_with(value.as_bytes()))
+}
+
 fn has_notice(node: &Handle, is_wanted: impl Fn(&Notice) -> bool) -> bool {
     std::iter::from_fn(|| node.next_notice(Duration::ZERO)).any(|notice| is_wanted(&notice))
 }
@@ -84,7 +90,7 @@ fn a_confirmed_write_is_in_the_files() {
     until("all are members", || a.members().len() == 3);
     write(&a, "k", "v");
     assert_eq!(a.wait_stored(0.6, PATIENCE).expect("it runs").coverage.held, 2);
-    let has_write = |file: Vec<u8>| file.windows(2).any(|bytes| bytes == b"kv");
+    let has_write = |file: Vec<u8>| has_attribute(&file, "v");
     for name in ["first", "second"] {
         assert!(FILES.iter().any(|file| fs::read(scratch.0.join(name).join(file)).is_ok_and(has_write)));
     }
@@ -226,7 +232,7 @@ fn a_quiet_node_writes_lost_files_again() {
         fault(&dir);
         until(name, || has_notice(&node, |notice| matches!(notice, Notice::StoreFailed { os_error: Some(2), .. })));
         until(name, || has_notice(&node, |notice| matches!(notice, Notice::StoreRecovered { .. })));
-        let has_key = |file: Vec<u8>| file.windows(name.len() + 1).any(|bytes| bytes == format!("k{name}").as_bytes());
+        let has_key = |file: Vec<u8>| has_attribute(&file, name);
         assert!(FILES.iter().any(|file| fs::read(dir.join(file)).is_ok_and(has_key)), "{name}");
     };
     std::thread::scope(|scope| faults.into_iter().for_each(|(name, fault)| _ = scope.spawn(move || play(name, fault))));

@@ -151,7 +151,7 @@ fn keys_that_do_not_fit_lowered_limits_are_refused() {
             (Some(RestoreError::TooLarge { setting, .. }), Some(expected)) => assert_eq!(setting, expected),
             (None, None) => {
                 let status = setup.restored(&bytes, Span::ZERO).snapshot_status();
-                assert_eq!(status.map(|status| status.restored_keys), Some(2_002), "with the header of their log");
+                assert_eq!(status.map(|status| status.restored_keys), Some(2_001));
             }
             other => panic!("{other:?}"),
         }

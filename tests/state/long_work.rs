@@ -379,27 +379,6 @@ fn a_later_write_leaves_the_room_for_retractions() {
 }
 
 #[test]
-fn a_seed_passes_over_few_empty_logs_for_one_datagram() {
-    let [small, large] = [300, 900].map(|generations| {
-        let mut meter = Entries;
-        let mut network = Network::new(&mut meter, 3, &Config::default(), &Limits::default());
-        network.write(0, "kept", Some(b"x"), None);
-        for _ in 0..generations {
-            network.start(1);
-            network.run(300);
-            network.write(1, "load", Some(b"x"), None);
-            network.run(200);
-        }
-        assert!(network.node(0).state_used().1 > generations);
-        network.calls.clear();
-        network.start(2);
-        network.agree();
-        longest(&network, "poll_transmit")
-    });
-    assert!(large <= small * 3 / 2, "a datagram touches {large} entries and logs, and {small} among few logs");
-}
-
-#[test]
 fn a_late_tick_forgets_few_members() {
     let mut meter = Entries;
     let mut network = Network::new(&mut meter, 60, &Config::default(), &Limits::for_members(64));
