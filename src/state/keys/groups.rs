@@ -8,12 +8,11 @@
 //! - The *commit* follows each later write or group. Its value is the sum of the hashes of the log's
 //!   [plain](crate::state::store::Store::is_plain) entries. A replica with the same sum has all of them.
 
-use super::write::Room;
+use super::write::{Room, plain};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
 use crate::types::Class;
-use crate::wire::Nature;
 
 /// The key of the [marker](self).
 pub(crate) const MARKER_KEY: &[u8] = b"\0groups";
@@ -44,9 +43,4 @@ impl States {
             cx.counters.state_refused += u64::from(written.is_err());
         }
     }
-}
-
-/// Returns the nature of an ephemeral attribute.
-pub(super) const fn plain(class: Class) -> Nature {
-    Nature { class, durable: false, shared: false, removed: false }
 }

@@ -1,6 +1,5 @@
 //! Writes entries to the logs of this node: its own keys, and its contributions to shared keys.
 
-use super::groups::plain;
 use super::watch::Watches;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
@@ -94,48 +93,19 @@ impl States {
             Some(value) if durable => self.set_durable(cx, members, write, value).map(|()| {
                 let last = self.writers.last;
                 // A tombstone takes less room than the value that it replaces.
-                let _had_value = self.remove_ephemeral(cx, members, key, class);
+                let _had_value = remove_ephemeral(self, cx, members, key, class);
                 self.writers.last = last;
             }),
-            Some(value) => self.check_room_to_unset(cx, key, value).and_then(|()| {
+            Some(value) => check_room_to_unset(self, cx, key, value).and_then(|()| {
                 self.write_own(cx, members, key, value, plain(class), ttl)?;
                 self.unset_durable(cx, members, key, class).map(drop)
             }),
             None => self.unset_durable(cx, members, key, class).and_then(|had_durable| {
-                (self.remove_ephemeral(cx, members, key, class)? || had_durable).ok_or(Refusal::NoSuchKey)
+                (remove_ephemeral(self, cx, members, key, class)? || had_durable).ok_or(Refusal::NoSuchKey)
             }),
         };
         self.commit(cx, members, class);
         written
-    }
-
-    /// Removes the ephemeral value of an attribute. Returns whether it had one.
-    fn remove_ephemeral(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        key: &[u8],
-        class: Class,
-    ) -> Result<bool, Refusal> {
-        if self.store.find(cx.me.id, key).is_none_or(|slot| self.store.get(slot).is_tombstone()) {
-            return Ok(false);
-        }
-        self.write_own(cx, members, key, &[], Nature { removed: true, ..plain(class) }, None).map(|()| true)
-    }
-
-    /// Checks that the store can take an ephemeral value together with the unset of a durable one, which may need a new log.
-    fn check_room_to_unset(&self, cx: &Context, key: &[u8], value: &[u8]) -> Result<(), Refusal> {
-        if self.reader().durable_value(cx.me.id, key).is_none() {
-            Ok(())
-        } else if !self.store.has_room_for_logs(2) {
-            Err(no_log_refusal(cx))
-        } else if !self.store.has_room_for(3, 0) {
-            Err(full_refusal(cx, Full::Entries))
-        } else {
-            self.store
-                .has_room_for(0, value.len() + 3 * STORED_KEY_MAX + DURABLE_VALUE_EXTRA)
-                .ok_or(full_refusal(cx, Full::Bytes))
-        }
     }
 
     /// Writes an entry to this node's [named log](LogKind::Named).
@@ -289,4 +259,39 @@ pub(in crate::state) fn full_refusal(cx: &Context, full: Full) -> Refusal {
 /// Returns the error for a write that needs a new log when no slot is free.
 pub(in crate::state) fn no_log_refusal(cx: &Context) -> Refusal {
     Refusal::StateFull { what: "limits.state_owners", max: cx.params.limits.state_owners }
+}
+
+/// Returns the nature of an ephemeral attribute.
+pub(super) const fn plain(class: Class) -> Nature {
+    Nature { class, durable: false, shared: false, removed: false }
+}
+
+/// Removes the ephemeral value of an attribute. Returns whether it had one.
+fn remove_ephemeral(
+    states: &mut States,
+    cx: &mut Context,
+    members: &Members,
+    key: &[u8],
+    class: Class,
+) -> Result<bool, Refusal> {
+    if states.store.find(cx.me.id, key).is_none_or(|slot| states.store.get(slot).is_tombstone()) {
+        return Ok(false);
+    }
+    states.write_own(cx, members, key, &[], Nature { removed: true, ..plain(class) }, None).map(|()| true)
+}
+
+/// Checks that the store can take an ephemeral value together with the unset of a durable one, which may need a new log.
+fn check_room_to_unset(states: &States, cx: &Context, key: &[u8], value: &[u8]) -> Result<(), Refusal> {
+    if states.reader().durable_value(cx.me.id, key).is_none() {
+        Ok(())
+    } else if !states.store.has_room_for_logs(2) {
+        Err(no_log_refusal(cx))
+    } else if !states.store.has_room_for(3, 0) {
+        Err(full_refusal(cx, Full::Entries))
+    } else {
+        states
+            .store
+            .has_room_for(0, value.len() + 3 * STORED_KEY_MAX + DURABLE_VALUE_EXTRA)
+            .ok_or(full_refusal(cx, Full::Bytes))
+    }
 }

@@ -1,7 +1,7 @@
 //! Writes several attributes at once: all of them, or none if one is refused.
 
-use super::groups::{COMMIT_KEY, MARKER_KEY, plain};
-use super::write::{Room, WITH_WRITERS_EIGHTHS, check_key, check_phase, full_refusal};
+use super::groups::{COMMIT_KEY, MARKER_KEY};
+use super::write::{Room, WITH_WRITERS_EIGHTHS, check_key, check_phase, full_refusal, plain};
 use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;

@@ -107,7 +107,7 @@ impl States {
         write: &Write<'_>,
         value: &[u8],
     ) -> Result<(), Refusal> {
-        self.write_durable(cx, members, (write.key, write.class), Content::Value(value), write.ttl)
+        write_durable(self, cx, members, (write.key, write.class), Content::Value(value), write.ttl)
     }
 
     /// Removes the durable value of an attribute of this node. Returns whether it had one.
@@ -121,35 +121,7 @@ impl States {
         if self.reader().durable_value(cx.me.id, key).is_none() {
             return Ok(false);
         }
-        self.write_durable(cx, members, (key, class), Content::Unset, None).map(|()| true)
-    }
-
-    fn write_durable(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        (key, class): (&[u8], Class),
-        content: Content<'_>,
-        ttl: Option<Span>,
-    ) -> Result<(), Refusal> {
-        let key = &DurableKey { owner: cx.me.id, key }.stored().expect("the length of the key was checked");
-        let (rule, absent) = (MergeRule::Latest, matches!(content, Content::Unset));
-        let op = if absent { SharedOp::Unset } else { SharedOp::Set(&[]) };
-        let write = SharedWrite { key, op, rule: Some(rule), class, wall_ms: 0 };
-        self.writers.note_clock(0);
-        let clock = self.reader().next_durable_clock(key, named_log(cx, members).generation, self.writers.host_era);
-        let head = ContributionHead { absent, clock, ..ContributionHead::of_value(rule) };
-        let log = self.writers.log_to_write(cx, &self.store, Role::Attributes);
-        let is_whole = self.write_encoded(cx, members, (log, &write), ttl, |states, cx, buf| {
-            let op = match content {
-                Content::Value(value) => SharedOp::Set(value),
-                Content::ValueOf(slot) => SharedOp::Set(states.reader().held_at(slot).map_or(&[], |own| own.content)),
-                Content::Unset => SharedOp::Unset,
-            };
-            let write = SharedWrite { op, ..write };
-            states.reader().encode_write(cx, members, log, (&write, head, &[]), buf)
-        })?;
-        if is_whole { Ok(()) } else { self.retract_the_rest(cx, members, &write) }
+        write_durable(self, cx, members, (key, class), Content::Unset, None).map(|()| true)
     }
 
     /// Notes a received contribution that has taken effect. If it is to an attribute of this node, its deadline becomes due.
@@ -173,7 +145,7 @@ impl States {
             Content::Value(_) | Content::Unset => None,
         };
         let written = check_phase(cx)
-            .and_then(|()| self.write_durable(cx, members, (key.as_bytes(), Class::Normal), content, ttl));
+            .and_then(|()| write_durable(self, cx, members, (key.as_bytes(), Class::Normal), content, ttl));
         if self.store.still_holds(slot, &entry) {
             self.settle_or_schedule(cx, members, slot);
             if written.is_err() && self.store.get(slot).stage() == EntryStage::Settled {
@@ -182,4 +154,32 @@ impl States {
         }
         true
     }
+}
+
+fn write_durable(
+    states: &mut States,
+    cx: &mut Context,
+    members: &Members,
+    (key, class): (&[u8], Class),
+    content: Content<'_>,
+    ttl: Option<Span>,
+) -> Result<(), Refusal> {
+    let key = &DurableKey { owner: cx.me.id, key }.stored().expect("the length of the key was checked");
+    let (rule, absent) = (MergeRule::Latest, matches!(content, Content::Unset));
+    let op = if absent { SharedOp::Unset } else { SharedOp::Set(&[]) };
+    let write = SharedWrite { key, op, rule: Some(rule), class, wall_ms: 0 };
+    states.writers.note_clock(0);
+    let clock = states.reader().next_durable_clock(key, named_log(cx, members).generation, states.writers.host_era);
+    let head = ContributionHead { absent, clock, ..ContributionHead::of_value(rule) };
+    let log = states.writers.log_to_write(cx, &states.store, Role::Attributes);
+    let is_whole = states.write_encoded(cx, members, (log, &write), ttl, |states, cx, buf| {
+        let op = match content {
+            Content::Value(value) => SharedOp::Set(value),
+            Content::ValueOf(slot) => SharedOp::Set(states.reader().held_at(slot).map_or(&[], |own| own.content)),
+            Content::Unset => SharedOp::Unset,
+        };
+        let write = SharedWrite { op, ..write };
+        states.reader().encode_write(cx, members, log, (&write, head, &[]), buf)
+    })?;
+    if is_whole { Ok(()) } else { states.retract_the_rest(cx, members, &write) }
 }

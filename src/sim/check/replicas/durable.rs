@@ -3,13 +3,36 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::owned::OwnWrite;
 use crate::node::Node;
 use crate::state::Stamp;
 use crate::types::{BootId, Instant, NodeId};
 
 /// Some writes of the attribute, by their indexes.
 type Writes = BTreeSet<usize>;
+
+/// A write of an attribute.
+#[derive(Clone, Debug)]
+pub(super) struct OwnWrite {
+    pub at: Instant,
+    /// The process that has written.
+    pub by: BootId,
+    /// The value; `None` if the write removes the key.
+    pub value: Option<Vec<u8>>,
+    /// Whether other nodes keep the value when its owner is gone.
+    pub durable: bool,
+    pub expires: Option<Instant>,
+}
+
+impl OwnWrite {
+    pub fn value_at(&self, now: Instant) -> Option<&[u8]> {
+        self.value.as_deref().filter(|_| self.expires.is_none_or(|at| now < at))
+    }
+
+    /// Whether the write has a value without a time to live.
+    pub const fn lasts(&self) -> bool {
+        self.value.is_some() && self.expires.is_none()
+    }
+}
 
 /// A durable value, or a write that removes it.
 #[derive(Debug)]

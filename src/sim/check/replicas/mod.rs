@@ -19,7 +19,8 @@ use crate::node::Node;
 use crate::sim::inserted::Inserted;
 use crate::sim::{HostId, Observer, World, Written};
 use crate::types::{Instant, NodeId};
-use owned::{Key, OwnEntries, OwnKeys, OwnWrite};
+use durable::OwnWrite;
+use owned::{Key, OwnEntries, OwnKeys, requested};
 
 /// The reference model: all writes that nodes have accepted.
 #[derive(Debug, Default)]
@@ -38,7 +39,7 @@ impl Replicas {
     /// Notes that a program requests a write from a node.
     pub fn writing(&mut self, at: Instant, node: &Node, what: &Written<'_>) {
         self.requested = match what {
-            Written::Own(write) => Some(OwnWrite::of(at, node, write)),
+            Written::Own(write) => Some(requested(at, node, write)),
             Written::Shared(_) => None,
         };
     }

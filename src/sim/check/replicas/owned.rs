@@ -3,49 +3,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::durable::History;
+use super::durable::{History, OwnWrite};
 use crate::node::Node;
 use crate::sim::check::excuses::{Excuse, Judgements};
 use crate::sim::inserted::Inserted;
 use crate::state::Write;
 use crate::types::{BootId, Instant, NodeId, Phase};
 
-/// A write of an attribute.
-#[derive(Clone, Debug)]
-pub(super) struct OwnWrite {
-    pub at: Instant,
-    /// The process that has written.
-    pub by: BootId,
-    /// The value; `None` if the write removes the key.
-    pub value: Option<Vec<u8>>,
-    /// Whether other nodes keep the value when its owner is gone.
-    pub durable: bool,
-    pub expires: Option<Instant>,
-}
-
-impl OwnWrite {
-    /// Returns the key and the record of a write that a program requests from a node.
-    pub fn of(at: Instant, node: &Node, write: &Write<'_>) -> (Key, Self) {
-        let (value, expires) = (write.value.map(<[u8]>::to_vec), write.ttl.map(|ttl| at + ttl));
-        let key = Key { owner: node.me().id, key: write.key.to_vec() };
-        (key, Self { at, by: node.me().boot, value, durable: write.durable, expires })
-    }
-
-    pub fn value_at(&self, now: Instant) -> Option<&[u8]> {
-        self.value.as_deref().filter(|_| self.expires.is_none_or(|at| now < at))
-    }
-
-    /// Whether the write has a value without a time to live.
-    pub const fn lasts(&self) -> bool {
-        self.value.is_some() && self.expires.is_none()
-    }
-}
-
 /// A key of one owner.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key {
     owner: NodeId,
     key: Vec<u8>,
+}
+
+/// Returns the key and the record of a write that a program requests from a node.
+pub(super) fn requested(at: Instant, node: &Node, write: &Write<'_>) -> (Key, OwnWrite) {
+    let (value, expires) = (write.value.map(<[u8]>::to_vec), write.ttl.map(|ttl| at + ttl));
+    let key = Key { owner: node.me().id, key: write.key.to_vec() };
+    (key, OwnWrite { at, by: node.me().boot, value, durable: write.durable, expires })
 }
 
 /// All writes of attributes that nodes have accepted.
