@@ -94,6 +94,7 @@ use repair::missing_versions::Gaps;
 use repair::serve::Serving;
 use repair::sync::SyncStatus;
 use repair::sync_session::Session;
+use shared::returns::Returns;
 use shared::unsets::Unsets;
 use shared::writer_logs::{RECENT_LOGS, WriterLogs};
 use spread::long_entries::Assembly;
@@ -116,6 +117,9 @@ pub(crate) struct States {
     descent: Descent,
     forgetting: Forgetting,
     scans: Scans,
+    returns: Returns,
+    /// Set when a log has had to give way to a checkpoint, until the node has noted that it lacks entries.
+    pub has_given_way: bool,
     pub resets: Resets,
     scrub: Scrub,
     /// Whether an entry no longer matches its hash.
@@ -211,6 +215,8 @@ impl States {
             descent: Descent::default(),
             forgetting: Forgetting::default(),
             scans: Scans::default(),
+            returns: Returns::default(),
+            has_given_way: false,
             resets: Resets::default(),
             scrub: Scrub::new(),
             is_damaged: false,

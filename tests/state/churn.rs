@@ -262,6 +262,7 @@ fn an_element_that_returns_after_a_long_absence_is_reported() {
     write(&mut world, hosts[0], op("k", SharedOp::Unset));
     world.run_for(Span::secs(300));
     heal(&mut world, &hosts);
+    world.run_for(Span::secs(20));
     all_see(&world, &hosts, "k", "{a,b}");
     let is_report =
         |(_, notice): (_, Notice)| matches!(notice, Notice::WriteDropped { key, .. } if key.as_bytes() == b"k");

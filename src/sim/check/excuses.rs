@@ -35,7 +35,7 @@ macro_rules! excuses {
 }
 
 excuses! {
-    /// A member holds three times `limits.state_keys`, which is set below its default.
+    /// A member with a small store has refused an entry, and says that it is not ready.
     ROOTS_OF_FULL_STORE = "roots_of_full_store" for "state_root" in "keys.md#a-full-store",
     /// The same, for the value of a shared key.
     SHARED_KEY_IN_FULL_STORE = "shared_key_in_full_store" for "shared_value" in "keys.md#a-full-store",
@@ -67,7 +67,7 @@ excuses! {
 
     /// A notice has named a key that was written only once. The notice itself is judged as a `drop`.
     KEY_REPORTED_AS_DROPPED = "key_reported_as_dropped" for "keys_survive" in "keys.md#what-shared-keys-guarantee",
-    /// A small store has refused an entry.
+    /// A member with a small store has said that it lacks room, and is not ready.
     KEY_WITHOUT_ROOM = "key_without_room" for "keys_survive" in "keys.md#a-full-store",
 
     /// Since the start of the process, a link was cut, a process was slow, or all its greetings may have been lost.
@@ -75,9 +75,9 @@ excuses! {
     /// The whole zone of the process has crashed so recently that the other zones do not look for its seeds yet.
     READY_IN_LOST_ZONE = "ready_in_lost_zone" for "ready_holds_state" in "partitions.md#zones",
 
-    /// A member holds three times `limits.state_keys`. It must still hold all that it claims to be complete.
+    /// A member says that it lacks room. It must still hold all that it claims to be complete.
     ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "keys.md#a-full-store",
-    /// A member holds three times `limits.state_keys`, so it can neither close nor supply the gap before an attribute.
+    /// A member says that it lacks room, so it can neither close nor supply the gap before an attribute.
     VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "guide.md#the-view",
 
     /// A small queue of events has overflowed since the publication, and the node has said so.

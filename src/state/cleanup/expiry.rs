@@ -166,6 +166,7 @@ impl States {
     /// Checks one entry for memory errors (rule R20 in `docs/rules.md`). Called periodically.
     pub(crate) fn scrub_state(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
+        self.report_returns(cx);
         let store = &self.store;
         let Some(slot) = self.scrub.next_entry(store) else { return };
         let log = store.get(slot).log();

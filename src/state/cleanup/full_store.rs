@@ -111,11 +111,15 @@ impl States {
             ask_for_rest(cx, sender, id, page.head().upto);
         }
         let (complete, before) = (self.store.log(log).complete, self.store.len());
+        // An unset may name dozens of entries. The rest is left to the next scan.
+        let mut drops_left = page.len() + 1;
         for draft in page.entries().map(|entry| entry.draft).filter(|draft| draft.version > complete) {
             let unset =
                 draft.nature.shared.then(|| Contribution::read(draft.value)).flatten().filter(|it| it.head.absent);
             for named in unset.iter().flat_map(Contribution::named_stamps) {
-                self.drop_target_at_once(cx, members, draft.key, named);
+                if drops_left > 0 && self.drop_target_at_once(cx, members, draft.key, named) {
+                    drops_left -= 1;
+                }
             }
             if draft.nature.removed || unset.is_some() {
                 self.drop_predecessor(cx, log, &draft);
@@ -141,15 +145,18 @@ impl States {
 
     /// Drops an entry that an unset names, without the usual wait. Another member's account is left to that member, if it is
     /// up. Otherwise the unset takes the account's place, and stays while an absent process may have a longer one.
+    /// Returns whether the entry is gone.
     pub(in crate::state) fn drop_target_at_once(
         &mut self,
         cx: &mut Context,
         members: &Members,
         key: &[u8],
         named: Stamp,
-    ) {
+    ) -> bool {
         let (keys, log) = (self.reader(), named.log());
-        let Some(held) = keys.contribution_in(log, key).filter(|held| named.covers(&held.last_write())) else { return };
+        let Some(held) = keys.contribution_in(log, key).filter(|held| named.covers(&held.last_write())) else {
+            return false;
+        };
         let (slot, is_own) = (held.slot, self.writers.is_writable(&self.store, log));
         let has_ended = || keys.writer_slot(&members.table, self.store.get(slot).log()).is_none();
         let may_go = match log.kind() {
@@ -159,13 +166,13 @@ impl States {
             _ => held.head.absent || held.head.rule.replaces() || cx.life.has_caught_up() && has_ended(),
         };
         if !may_go || !Descent::drop_targets_for_page(self, cx, &[slot], None) {
-            return;
+            return false;
         }
         if is_own {
-            self.rewrite_own(cx, members, slot, (key, None));
-        } else {
-            self.emit_changed(cx, slot, true);
-            self.drop_obsolete(cx, slot);
+            return self.rewrite_own(cx, members, slot, (key, None));
         }
+        self.emit_changed(cx, slot, true);
+        self.drop_obsolete(cx, slot);
+        true
     }
 }

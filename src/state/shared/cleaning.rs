@@ -13,13 +13,13 @@ use arrayvec::ArrayVec;
 
 use super::steps::encode_steps;
 use super::values::{Held, has_part_upto, is_set};
-use crate::bounded::{EntrySlot, LogSlot};
+use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::chains::Descent;
-use crate::state::encoding::{Contribution, ContributionWriter, Dot, Removals, counter_content, elements_of};
+use crate::state::encoding::{Contribution, ContributionWriter, Dot, Removals, counter_content};
 use crate::state::keys::write::{Room, value_len_max};
 use crate::state::reader::Reader;
 use crate::state::store::{Budget, FEW, LogId, LogKind, Mention, Shape, Stamp};
@@ -133,23 +133,7 @@ impl<'a> Reader<'a> {
     /// ends with a write of its remover, so this node decides for all. `age` is that of the removal.
     pub(super) fn is_gone_everywhere(self, cx: &Context, members: &Members, added: (&[u8], Stamp), age: Span) -> bool {
         let has_spread = |slot| self.is_at_all_members(cx, slot) || age >= members.settle_time() * CLEANED_AFTER;
-        self.is_gone_for_good(cx, members, added, age) && self.later_entry(added.0, added.1).is_none_or(has_spread)
-    }
-
-    /// Whether an entry that arrives brings back an element or an amount: this node has dropped the account that had it, and
-    /// has forgotten the removal. That takes an old folder, or a writer that was away for `down_retention`.
-    pub(in crate::state) fn brings_part_back(self, log: LogSlot, draft: &Draft<'_>) -> bool {
-        let (key, record) = (draft.key, self.store.log(log));
-        let may_repeat = draft.nature.shared && record.floor > 0 && record.id().kind().is_of_writer();
-        let Some(new) = may_repeat.then(|| Contribution::read(draft.value)).flatten() else { return false };
-        let is_back =
-            |version| version <= record.floor && self.superseders(key, record.id().at(version)).next().is_none();
-        let is_element_back =
-            |dot: Dot| is_back(dot.tag.into()) && self.mentioning(key, Mention::Removal(dot)).next().is_none();
-        let elements = if new.head.rule == MergeRule::Set { new.content } else { &[] };
-        self.store.contributions_by(record.id(), key).next().is_none()
-            && (new.since().is_some_and(is_back)
-                || elements_of(record.owner, elements).any(|(dot, _)| is_element_back(dot)))
+        self.later_entry(added.0, added.1).map_or_else(|| self.is_gone_for_good(cx, members, added, age), has_spread)
     }
 
     /// Whether a set remains without one of its entries, since an empty set is a value.

@@ -24,6 +24,7 @@ pub(crate) mod cleaning;
 mod copies;
 mod obsolete;
 pub(crate) mod overwriting;
+pub(super) mod returns;
 pub(super) mod set_elements;
 pub(crate) mod steps;
 pub(super) mod unsets;

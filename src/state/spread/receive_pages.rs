@@ -357,11 +357,10 @@ impl States {
             return EntryResult::NoRoom;
         }
         let may_overwrite = draft.nature.shared || !replaced.is_empty();
-        let is_late = cx.is_member() && self.reader().brings_part_back(log, draft);
+        let is_late = cx.is_member() && self.reader().repeats_dropped_part(log, draft);
         let Ok(slot) = self.store_entry(cx, members, log, draft, born, replaced) else { return EntryResult::NoRoom };
         if is_late {
-            let (folds, keys) = self.folds_and_keys();
-            folds.dropped.report(&mut cx.counters, keys, slot);
+            self.note_return(cx, members, slot);
         }
         if is_estimate {
             self.estimates.mark(now, slot);

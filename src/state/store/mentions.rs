@@ -89,6 +89,9 @@ impl Store {
     fn logs_named_by(&self, slot: EntrySlot) -> impl Iterator<Item = LogId> {
         Contribution::read(self.value(slot)).into_iter().flat_map(|contribution| {
             let removed = Removals::of(set_in(&contribution)).map(|dot| dot.log());
+            // Successive removals are usually of the same log.
+            let mut last = None;
+            let removed = removed.filter(move |log| last.replace(*log) != Some(*log));
             contribution.named_stamps().map(|stamp| stamp.log()).chain(removed)
         })
     }

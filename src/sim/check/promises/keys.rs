@@ -108,8 +108,7 @@ impl Keys {
     pub fn look(&mut self, world: &CheckedWorld, conditions: &Conditions, verdicts: &mut Verdicts) {
         let members: Vec<(HostId, &Node)> = conditions.members(world).collect();
         let Some((_, first)) = members.first() else { return };
-        self.was_full |=
-            members.iter().any(|(_, node)| has_small_store(node.params()) && node.counters().state_refused > 0);
+        self.was_full |= members.iter().any(|(_, node)| has_small_store(node.params()) && node.lacks_room());
         let (now, quiet) = (world.now(), Quiet::of(first.params(), conditions.instances.len() as u32, 0));
         let is_settled = conditions.together_since.is_some_and(|since| now.since(since) > quiet.join + quiet.state);
         // If no member is ready, a process that is down may be the only one that has all keys.
