@@ -42,6 +42,8 @@ pub(super) struct Oracle {
     accidents: Accidents,
     /// Whether processes have been apart, and do not hold the same state again yet.
     is_divided: bool,
+    /// The time until which the removals of the last division may still be reported.
+    reports_until: Option<Instant>,
     /// The time since which the processes of a divided cluster are together again.
     together_since: Option<Instant>,
     requested: Option<Request>,
@@ -187,7 +189,7 @@ impl Oracle {
     fn note_division(&mut self, at: Instant, node: &Node) {
         let running = || self.processes.values().filter(|process| process.root.is_some());
         if self.accidents.are_apart() {
-            self.together_since = None;
+            (self.together_since, self.reports_until) = (None, None);
             if !core::mem::replace(&mut self.is_divided, true) {
                 running().filter(|one| one.stands_alone).for_each(|one| put_at_risk(&mut self.keys, &one.replica));
             }
@@ -196,6 +198,10 @@ impl Oracle {
             && running().zip(running().skip(1)).all(|(one, next)| one.root == next.root)
         {
             self.is_divided = false;
+            self.keys.values_mut().for_each(|key| key.ledger.at_risk.held.clear());
+            // A late unset is reported after eight settle times, since its other parts may still cancel the total.
+            self.reports_until = Some(at + node.settle_time() * 9);
+        } else if self.reports_until.take_if(|until| *until < at).is_some() {
             self.keys.values_mut().for_each(|key| key.ledger.at_risk = Knowledge::default());
         }
     }
