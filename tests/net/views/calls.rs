@@ -215,12 +215,14 @@ fn all_members_read_the_same_value_of_a_conflict() {
     let network = Network::new();
     let [a, b] = with_views(&network, ["a", "b"]);
     network.cut("a", "b");
-    assert_eq!([a.set("color", "red"), b.set("color", "blue")], [Ok(()); 2]);
+    assert_eq!(a.set("color", "red"), Ok(()));
+    std::thread::sleep(Duration::from_millis(2));
+    assert_eq!(b.set("color", "blue"), Ok(()));
     network.heal();
     for node in [&a, &b] {
         let view = wait(node, "a conflict", |view| view.get("color").is_some_and(|it| it.conflict().is_some()));
         let color = view.get("color").expect("set");
-        assert!(color == "red" && color.conflict().expect("both").eq([&b"blue"[..], b"red"]), "{color:?}");
+        assert!(color == "blue" && color.conflict().expect("both").eq([&b"blue"[..], b"red"]), "{color:?}");
     }
 }
 

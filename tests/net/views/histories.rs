@@ -61,7 +61,7 @@ impl Follower {
                 Merged::Bytes(bytes) => Some(bytes),
                 Merged::Number(number) => Some(number.to_string().into()),
                 Merged::Set(elements) => Some(elements.concat()),
-                Merged::Conflict => standing.map(|one| one.said).max(),
+                Merged::Conflict => standing.map(|one| (one.wall_ms, one.said)).max().map(|(_, said)| said),
             };
             table.extend(merged.map(|merged| ((None, value.key), merged)));
         }
