@@ -48,10 +48,10 @@ def test_keys_reach_other_members(a: bruit.Node, b: bruit.Node) -> None:
     assert b.get("hits") is None
 
 
-def test_all_reads_choose_the_same_of_a_conflict(a: bruit.Node) -> None:
+def test_all_reads_choose_the_last_value_of_a_conflict(a: bruit.Node) -> None:
     a.set("k", "2")
     a.request("set", key="k", value="1", beside=True)
-    assert (a.get("k"), a.view().keys["k"], a.watch("k").receive(LONG).value) == (b"2", b"2", b"2")
+    assert (a.get("k"), a.view().keys["k"], a.watch("k").receive(LONG).value) == (b"1", b"1", b"1")
     assert a.view().conflicts == {"k": [b"1", b"2"]}
 
 
