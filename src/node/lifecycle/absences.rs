@@ -57,6 +57,6 @@ impl Node {
             self.cx.counters.late_answers += 1;
             return;
         }
-        self.states.on_fold_notes(notes);
+        self.states.on_fold_notes(&self.cx, notes);
     }
 }

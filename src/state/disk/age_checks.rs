@@ -72,13 +72,14 @@ impl States {
             };
         // A member that was met may have gone again before it was asked.
         let cutoff = if self.estimates.has_any() { now } else { self.joined_at };
+        let is_any_absent = || self.estimates.awaits_strangers(now) || members.absent_before(cx, cutoff).is_some();
         match next_round_at {
             Some(at) if at > now => cx.arm(Timer::AgeCheck, at),
             Some(_) => {
                 let has_begun = begin_round(&mut self.estimates, &mut cx.rng, members, is_stranded);
                 cx.arm(Timer::AgeCheck, now + if has_begun { poll } else { pause });
             }
-            None if is_stranded || !cx.life.has_caught_up() || members.absent_before(cx, cutoff).is_some() => {
+            None if is_stranded || !cx.life.has_caught_up() || is_any_absent() => {
                 cx.arm(Timer::AgeCheck, now + pause);
             }
             None => {

@@ -9,7 +9,7 @@
 //!
 //! The remaining estimates count as true once several rounds have ended, and no member that might know better is missing.
 //! A node without a snapshot can get estimates from others, so every node begins with this *doubt*. It ends at the join,
-//! unless the seed says that it has estimates.
+//! unless the seed says that it has estimates. Such a node cannot know who was missing before it, and assumes that one was.
 
 use arrayvec::ArrayVec;
 
@@ -42,6 +42,8 @@ struct Doubt {
     has_any: bool,
     /// Whether a snapshot or the seed has brought estimates.
     has_source: bool,
+    /// The time until which a member may return that this node has never heard of.
+    strangers_until: Instant,
     witnesses: ArrayVec<(NodeId, BootId), WITNESSES_MAX>,
     rounds_left: u8,
     next_round_at: Instant,
@@ -70,6 +72,7 @@ impl Estimates {
             marked_at: now,
             has_any: false,
             has_source: false,
+            strangers_until: now,
             witnesses: ArrayVec::new(),
             rounds_left: 0,
             next_round_at: now,
@@ -111,11 +114,23 @@ impl Estimates {
         next.is_some()
     }
 
-    /// Notes that the entries come from a snapshot, or from a member that has estimates.
+    /// Notes that the entries come from a snapshot.
     pub fn note_source(&mut self) {
         if let Some(doubt) = &mut self.doubt {
             doubt.has_source = true;
         }
+    }
+
+    /// Notes that the seed has estimates. Unless a snapshot names the members, any may be absent until `absent_until`.
+    pub fn note_doubting_seed(&mut self, absent_until: Instant) {
+        if let Some(doubt) = self.doubt.as_mut().filter(|doubt| !doubt.has_source) {
+            (doubt.has_source, doubt.strangers_until) = (true, absent_until);
+        }
+    }
+
+    /// Whether a member that this node has never heard of may still correct an estimate.
+    pub(super) fn awaits_strangers(&self, now: Instant) -> bool {
+        self.doubt.as_ref().is_some_and(|doubt| doubt.has_any && now < doubt.strangers_until)
     }
 
     pub(super) fn has_source(&self) -> bool {

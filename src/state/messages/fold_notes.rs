@@ -8,6 +8,7 @@
 
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
+use crate::context::Context;
 use crate::state::States;
 use crate::state::store::{LogId, LogKind};
 use crate::wire::Record;
@@ -40,13 +41,13 @@ impl States {
     }
 
     /// Takes the notes of the member whose list this node is fetching.
-    pub(crate) fn on_fold_notes(&mut self, notes: &RawFoldNotes) {
+    pub(crate) fn on_fold_notes(&mut self, cx: &Context, notes: &RawFoldNotes) {
         if let Some(checkpoint) = LogId::decode(&notes.checkpoint) {
             self.folds.checkpoint_of_seed = Some(checkpoint);
             self.writers.end_era(checkpoint.era());
         }
         if notes.has_estimates == 1 {
-            self.estimates.note_source();
+            self.estimates.note_doubting_seed(cx.now() + cx.params.down_retention);
         }
     }
 }
