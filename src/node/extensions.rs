@@ -137,7 +137,7 @@ extensions! {
     /// Asks a member whether it has the same logs as the leader of a fold.
     FoldRequest(&'a fold_request::RawFoldRequest) = (fold_request::CODE, "fold_request")
         => if node.minority().is_none() {
-            node.states.on_fold_request(&mut node.cx, &node.members, sender, body);
+            node.states.fold_steps(&mut node.cx, &node.members).on_fold_request(sender, body);
         },
         fold_request::Asking => if let Some(request) = node.states.folds.request(&node.cx) {
             write_record(writer, code, request);

@@ -13,23 +13,14 @@ use crate::state::encoding::Target;
 use crate::state::installed::has_merged;
 use crate::state::manifest::Checkpoint;
 use crate::state::reader::Reader;
-use crate::state::shared::values::Held;
+use crate::state::shared::values::{Held, checksum_of, hash_of};
 use crate::state::store::{Budget, LogKind, Stamp};
-use crate::wire::{RawSequence, shared_hash};
+use crate::wire::RawSequence;
 
 /// The search for the earlier parts of an unset looks at this many entries of its log.
 const PARTS_LOOKED_AT: usize = 1_024;
 /// An unset that comes too late is reported after this many settle times, since its other parts may still cancel the total.
 const PARTS_WITHIN: u32 = 8;
-
-fn hash_of(write: Stamp) -> u64 {
-    shared_hash(&write.to_bytes()).as_u64()
-}
-
-/// Returns the checksum of a checkpoint's total. For an account, and for a total without one, it is the hash of the stamp.
-pub(in crate::state) fn checksum_of(held: &Held<'_>) -> u64 {
-    held.checksum().filter(|_| held.stamp.log().kind() == LogKind::Checkpoint).unwrap_or_else(|| hash_of(held.stamp))
-}
 
 /// Whether an entry unsets the accounts that it names.
 pub(super) fn is_unset_of_totals(held: &Held<'_>) -> bool {
@@ -104,57 +95,68 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl States {
+/// Applies unsets to the totals of checkpoints, and reports those that come too late.
+pub(super) struct UnsetsOfTotals<'a> {
+    states: &'a mut States,
+    cx: &'a mut Context,
+    members: &'a Members,
+}
+
+impl<'a> UnsetsOfTotals<'a> {
+    pub const fn new(states: &'a mut States, cx: &'a mut Context, members: &'a Members) -> Self {
+        Self { states, cx, members }
+    }
+
     /// Applies an unset of totals, which has just taken effect, to the checkpoints and to the next fold.
-    pub(super) fn on_unset(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
-        for checkpoint in self.installed.present_and_next().into_iter().flatten() {
-            self.cancel_total(&checkpoint, slot, &mut Budget::new(0));
+    pub fn on_unset(&mut self, slot: EntrySlot) {
+        for checkpoint in self.states.installed.present_and_next().into_iter().flatten() {
+            cancel_total(self.states, &checkpoint, slot, &mut Budget::new(0));
         }
-        if cx.is_member() {
-            self.note_if_late(cx, members, slot);
+        if self.cx.is_member() {
+            self.note_if_late(slot);
         }
-        let (folds, keys) = self.folds_and_keys();
+        let (folds, keys) = self.states.folds_and_keys();
         let Some(unset) = keys.held_at(slot) else { return };
         if let Job::Make(maker, _) = &mut folds.job {
             maker.note_unset(unset.key);
         }
         // An absent member may lack a late unset, and name its targets in another one. So they count as changed.
-        if cx.life.has_caught_up() && keys.store.get(slot).born.age(cx.now()) >= members.settle_time() {
+        if self.cx.life.has_caught_up() && keys.store.get(slot).born.age(self.cx.now()) >= self.members.settle_time() {
             let logs = unset.named_stamps().filter_map(|named| keys.store.find_log(named.owner, named.life));
-            logs.for_each(|log| folds.changes.set(log, cx.now()));
-        }
-    }
-
-    /// Hides the total of a checkpoint that the entry in a slot cancels, if there is one.
-    pub(super) fn cancel_total(&mut self, checkpoint: &Checkpoint, slot: EntrySlot, budget: &mut Budget) {
-        let keys = self.reader();
-        let unset = keys.held_at(slot).filter(is_unset_of_totals);
-        if let Some(total) = unset.and_then(|unset| keys.cancelled_by(checkpoint, &unset, budget)) {
-            self.installed.cancel(checkpoint.id, total);
-            self.store.mark_changed(total);
+            logs.for_each(|log| folds.changes.set(log, self.cx.now()));
         }
     }
 
     /// Schedules the report of the entry in a slot, if it is an unset that has come too late.
-    pub(super) fn note_if_late(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
-        if self.reader().is_late_unset(slot) {
-            self.folds.late_unsets.insert(slot);
-            self.folds.reports_at = Some(cx.now() + members.settle_time() * PARTS_WITHIN);
-            self.folds.arm(cx);
+    pub fn note_if_late(&mut self, slot: EntrySlot) {
+        if self.states.reader().is_late_unset(slot) {
+            self.states.folds.late_unsets.insert(slot);
+            self.states.folds.reports_at = Some(self.cx.now() + self.members.settle_time() * PARTS_WITHIN);
+            self.states.folds.arm(self.cx);
         }
     }
 
     /// Reports the late unsets that have not cancelled their totals by now. Returns `Some` after the last one.
-    pub(super) fn report_late_unsets(&mut self, cx: &mut Context, budget: &mut Budget) -> Option<()> {
-        while let Some(slot) = self.folds.late_unsets.first_from(EntrySlot::FIRST) {
+    pub fn report_late_unsets(&mut self, budget: &mut Budget) -> Option<()> {
+        while let Some(slot) = self.states.folds.late_unsets.first_from(EntrySlot::FIRST) {
             budget.take(4 * Budget::CHANGE).then_some(())?;
-            self.folds.late_unsets.remove(slot);
-            let (folds, keys) = self.folds_and_keys();
+            self.states.folds.late_unsets.remove(slot);
+            let (folds, keys) = self.states.folds_and_keys();
             if keys.store.get(slot).is_held() && keys.is_late_unset(slot) {
-                folds.dropped.report(&mut cx.counters, keys, slot);
+                folds.dropped.report(&mut self.cx.counters, keys, slot);
             }
         }
-        self.folds.reports_at = None;
+        self.states.folds.reports_at = None;
         Some(())
+    }
+}
+
+/// Hides the total of a checkpoint that the entry in a slot cancels, if there is one.
+pub(super) fn cancel_total(states: &mut States, checkpoint: &Checkpoint, slot: EntrySlot, budget: &mut Budget) {
+    let keys = states.reader();
+    let unset = keys.held_at(slot).filter(is_unset_of_totals);
+    if let Some(total) = unset.and_then(|unset| keys.cancelled_by(checkpoint, &unset, budget)) {
+        states.installed.cancel(checkpoint.id, total);
+        states.store.mark_changed(total);
     }
 }

@@ -1,7 +1,7 @@
 //! Carries out the decisions before a checkpoint is installed: notes the need for it, writes it, and makes room for it.
 
 use super::Job;
-use super::checksums::is_unset_of_totals;
+use super::checksums::{UnsetsOfTotals, is_unset_of_totals};
 use super::make::{Maker, Next};
 use super::need::{Change, log_to_evict};
 use super::question::wait_before_leading;
@@ -42,7 +42,7 @@ impl States {
             self.folds.note_change(log, id, cx.now());
         } else if id.kind() == LogKind::Totals && self.reader().held_at(slot).is_some_and(|it| is_unset_of_totals(&it))
         {
-            self.on_unset(cx, members, slot);
+            UnsetsOfTotals::new(self, cx, members).on_unset(slot);
         }
     }
 

@@ -4,6 +4,7 @@
 //! No snapshot ends meanwhile. So after a power cut, the node installs the checkpoint again, and reports again.
 
 use super::Job;
+use super::checksums::{UnsetsOfTotals, cancel_total};
 use super::dropped::Installer;
 use super::need::Change;
 use crate::bounded::{EntrySlot, LogSlot};
@@ -107,7 +108,7 @@ impl States {
         budget: &mut Budget,
     ) -> Option<Stage> {
         Some(match install.stage {
-            Stage::Report => match self.report_late_unsets(cx, budget) {
+            Stage::Report => match UnsetsOfTotals::new(self, cx, members).report_late_unsets(budget) {
                 Some(()) => Stage::Compare(Ancestry::default()),
                 None => Stage::Report,
             },
@@ -190,7 +191,7 @@ impl States {
                         self.store.doom_log(log);
                     }
                 }
-                Stop::Entry(slot) if plan.may_cancel => self.cancel_total(&install.new, slot, budget),
+                Stop::Entry(slot) if plan.may_cancel => cancel_total(self, &install.new, slot, budget),
                 Stop::Entry(slot) if self.store.get(slot).is_shared() => {
                     let (has_moved, stamp) = (self.store.note_doom(slot), self.store.stamp_of(slot));
                     let is_dropped = plan.lost_after.is_some_and(|after| stamp.version > after);
@@ -278,7 +279,7 @@ impl States {
             let (folds, keys) = self.folds_and_keys();
             folds.dropped.report_if_back(&mut cx.counters, keys, slot);
             if is_unset {
-                self.note_if_late(cx, members, slot);
+                UnsetsOfTotals::new(self, cx, members).note_if_late(slot);
             }
             if self.store.get(slot).log() == install.new.log && !install.is_expected {
                 budget.spend(Budget::SEARCH);

@@ -2,7 +2,7 @@
 
 use arrayvec::ArrayVec;
 
-use super::checksums::{checksum_of, is_unset_of_totals};
+use super::checksums::is_unset_of_totals;
 use super::horizon::Logs;
 use super::lineage::{Inheritance, Lineage, Ranks};
 use super::selection::{FoldMarks, Selection};
@@ -13,7 +13,7 @@ use crate::state::encoding::{ContributionHead, ContributionWriter};
 use crate::state::manifest::{Fate, Line, SEAL_KEY, Seal, manifest_key};
 use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
-use crate::state::shared::values::{Held, clamped, extreme};
+use crate::state::shared::values::{Held, checksum_of, clamped, extreme};
 use crate::state::store::{Budget, KeyWalk, LogCursor, LogId, LogKind, Stamp, Store};
 use crate::types::{Class, Instant, MergeRule, NodeId};
 use crate::wire::{KEY_MAX, Nature};

@@ -39,7 +39,6 @@ mod question;
 mod removed;
 mod selection;
 
-pub(super) use checksums::checksum_of;
 pub(crate) use removed::EVERY_MISSING_MEMBER;
 pub(super) use removed::REMOVED_PREFIX;
 

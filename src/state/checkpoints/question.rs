@@ -6,6 +6,7 @@
 //! Any member may lead. The longest-running one knows of the most absences, so it wins against other leaders, and takes
 //! over from one that has started too late to know an absence.
 
+use super::checksums::UnsetsOfTotals;
 use super::digest::Digest;
 use super::horizon::Horizon;
 use super::need::{Change, Check, Outcome};
@@ -163,74 +164,87 @@ impl Folds {
     }
 }
 
+/// Takes this node's steps towards a fold, as its leader or as a member that is asked.
+pub(crate) struct FoldSteps<'a> {
+    states: &'a mut States,
+    cx: &'a mut Context,
+    members: &'a Members,
+}
+
 impl States {
+    pub(crate) const fn fold_steps<'a>(&'a mut self, cx: &'a mut Context, members: &'a Members) -> FoldSteps<'a> {
+        FoldSteps { states: self, cx, members }
+    }
+}
+
+impl FoldSteps<'_> {
     /// Continues the pass over the store that a fold waits for, and then takes the step that has waited. `has_majority`
     /// is `false` if this node is [stranded](crate::Node::stranded).
-    pub(in crate::state) fn continue_fold(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        has_majority: bool,
-        budget: &mut Budget,
-    ) {
-        if self.folds.reports_at.is_some_and(|at| at <= cx.now()) && self.report_late_unsets(cx, budget).is_some() {
-            self.folds.arm(cx);
+    pub(in crate::state) fn continue_fold(&mut self, has_majority: bool, budget: &mut Budget) {
+        if self.states.folds.reports_at.is_some_and(|at| at <= self.cx.now())
+            && UnsetsOfTotals::new(self.states, self.cx, self.members).report_late_unsets(budget).is_some()
+        {
+            self.states.folds.arm(self.cx);
         }
-        while budget.left() > 0 && !self.folds.is_installing() {
-            match core::mem::take(&mut self.folds.job) {
-                Job::None if self.folds.leads_at.take_if(|at| *at <= cx.now()).is_none() => return self.folds.arm(cx),
-                Job::None => self.lead(cx, members, has_majority),
+        while budget.left() > 0 && !self.states.folds.is_installing() {
+            match core::mem::take(&mut self.states.folds.job) {
+                Job::None if self.states.folds.leads_at.take_if(|at| *at <= self.cx.now()).is_none() => {
+                    return self.states.folds.arm(self.cx);
+                }
+                Job::None => self.lead(has_majority),
                 Job::Check(mut check) => {
-                    let (logs, (marks, _)) = self.logs_and_marks(cx, members);
+                    let (logs, (marks, _)) = self.states.logs_and_marks(self.cx, self.members);
                     match check.step(logs, marks, budget) {
-                        Some(outcome) => self.on_checked(cx, members, has_majority, check.horizon(), outcome),
-                        None => self.folds.job = Job::Check(check),
+                        Some(outcome) => self.on_checked(has_majority, check.horizon(), outcome),
+                        None => self.states.folds.job = Job::Check(check),
                     }
                 }
-                Job::Ask(mut job) => match job.step(self.logs_and_marks(cx, members).0, budget) {
-                    Some(digest) => self.begin_round(cx, members, digest),
-                    None => self.folds.job = Job::Ask(job),
+                Job::Ask(mut job) => match job.step(self.states.logs_and_marks(self.cx, self.members).0, budget) {
+                    Some(digest) => self.begin_round(digest),
+                    None => self.states.folds.job = Job::Ask(job),
                 },
-                Job::Answer(mut job, leader, raw) => match job.step(self.logs_and_marks(cx, members).0, budget) {
-                    Some(digest) => self.on_digest(cx, members, (leader, &raw), digest),
-                    None => self.folds.job = Job::Answer(job, leader, raw),
-                },
-                Job::Make(maker, log) => self.continue_checkpoint(cx, members, (maker, log), budget),
+                Job::Answer(mut job, leader, raw) => {
+                    match job.step(self.states.logs_and_marks(self.cx, self.members).0, budget) {
+                        Some(digest) => self.on_digest((leader, &raw), digest),
+                        None => self.states.folds.job = Job::Answer(job, leader, raw),
+                    }
+                }
+                Job::Make(maker, log) => self.states.continue_checkpoint(self.cx, self.members, (maker, log), budget),
             }
         }
     }
 
     /// Takes the next step as the leader, or begins to check whether a fold is needed.
-    fn lead(&mut self, cx: &mut Context, members: &Members, has_majority: bool) {
-        let Folds { asked, need, marks, job, status, .. } = &mut self.folds;
-        asked.question.take_if(|_| !has_majority || !cx.is_member());
-        let horizon = Horizon::of(cx, members);
+    fn lead(&mut self, has_majority: bool) {
+        let Folds { asked, need, marks, job, status, .. } = &mut self.states.folds;
+        asked.question.take_if(|_| !has_majority || !self.cx.is_member());
+        let horizon = Horizon::of(self.cx, self.members);
         let Some(question) = asked.question else {
-            match need.begin_check(&self.store, &cx.params.limits).filter(|_| cx.is_member()) {
+            match need.begin_check(&self.states.store, &self.cx.params.limits).filter(|_| self.cx.is_member()) {
                 Some(has_refused) => *job = Job::Check(Check::new(horizon, None, has_refused, marks)),
                 None => status.waits_for = None,
             }
             return;
         };
-        match asked.first_unconfirmed(members) {
+        match asked.first_unconfirmed(self.members) {
             // Members may have died since the question began, so the logs are selected again.
             None => {
                 let horizon = question.horizon.earlier(horizon);
                 *job = Job::Check(Check::new(horizon, Some(question.era), need.has_refused(), marks));
             }
-            Some(_) if question.next_slot.is_some() => self.continue_round(cx, members),
+            Some(_) if question.next_slot.is_some() => self.continue_round(),
             Some(slot) => {
                 *job = Job::Ask(Digest::new(question.era));
                 if question.rounds >= QUICK_ROUNDS {
-                    self.folds.note_wait(cx, members, Some(members.table.get(slot).id));
+                    self.states.folds.note_wait(self.cx, self.members, Some(self.members.table.get(slot).id));
                 }
             }
         }
     }
 
     /// Asks the members, writes the checkpoint if they have confirmed, or says why there is no fold yet.
-    fn on_checked(&mut self, cx: &mut Context, members: &Members, may_lead: bool, horizon: Horizon, outcome: Outcome) {
-        let (folds, settle) = (&mut self.folds, members.settle_time());
+    fn on_checked(&mut self, may_lead: bool, horizon: Horizon, outcome: Outcome) {
+        let (folds, settle) = (&mut self.states.folds, self.members.settle_time());
         match (outcome, folds.asked.question.take()) {
             (Outcome::Needless, _) => {
                 folds.need.forget_refusal();
@@ -238,10 +252,15 @@ impl States {
             }
             (Outcome::Fold(reach), Some(question)) if may_lead => {
                 folds.asked.confirmed = Some(question.nonce);
-                self.begin_checkpoint(cx, members, reach.id(members.roster.up_count(), question.nonce), horizon.at);
+                self.states.begin_checkpoint(
+                    self.cx,
+                    self.members,
+                    reach.id(self.members.roster.up_count(), question.nonce),
+                    horizon.at,
+                );
             }
             (Outcome::Fold(reach), None) if may_lead => {
-                let (nonce, era, all_asked_at) = (cx.rng.next_u32(), reach.era(), Instant::EARLIEST);
+                let (nonce, era, all_asked_at) = (self.cx.rng.next_u32(), reach.era(), Instant::EARLIEST);
                 folds.asked.question = Some(Question {
                     nonce,
                     era,
@@ -252,91 +271,80 @@ impl States {
                     all_asked_at,
                     asks_all: true,
                 });
-                let up = members.roster.up_marks();
+                let up = self.members.roster.up_marks();
                 folds.asked.unconfirmed.assign(up, up, |up, _| up);
                 folds.job = Job::Ask(Digest::new(era));
-                self.writers.end_era(era);
+                self.states.writers.end_era(era);
             }
             (Outcome::Fold(_) | Outcome::Later, _) => {
                 // With voters, the return of a missing member need not help.
-                let missing = members.missing.named().next().filter(|_| !may_lead && cx.params.voters.is_none());
+                let missing =
+                    self.members.missing.named().next().filter(|_| !may_lead && self.cx.params.voters.is_none());
                 let obstacle = horizon.absent.or(missing.map(|missing| missing.id));
                 // Each joiner is absent for a moment.
-                let is_held_up = !may_lead || cx.now().since(horizon.at) >= settle * SILENCE;
-                folds.note_wait(cx, members, obstacle.filter(|_| is_held_up));
-                folds.lead_after(cx, if is_held_up { settle * SLOW_ROUND } else { settle });
+                let is_held_up = !may_lead || self.cx.now().since(horizon.at) >= settle * SILENCE;
+                folds.note_wait(self.cx, self.members, obstacle.filter(|_| is_held_up));
+                folds.lead_after(self.cx, if is_held_up { settle * SLOW_ROUND } else { settle });
             }
         }
     }
 
-    fn begin_round(&mut self, cx: &mut Context, members: &Members, digest: u64) {
-        let Some(question) = &mut self.folds.asked.question else { return };
-        question.asks_all = question.all_asked_at <= cx.now() - members.settle_time() * SLOW_ROUND;
+    fn begin_round(&mut self, digest: u64) {
+        let Some(question) = &mut self.states.folds.asked.question else { return };
+        question.asks_all = question.all_asked_at <= self.cx.now() - self.members.settle_time() * SLOW_ROUND;
         if question.asks_all {
-            question.all_asked_at = cx.now();
+            question.all_asked_at = self.cx.now();
         }
         (question.digest, question.next_slot) = (digest, Some(MemberSlot::FIRST));
         question.rounds = question.rounds.saturating_add(1);
-        self.continue_round(cx, members);
+        self.continue_round();
     }
 
-    fn continue_round(&mut self, cx: &mut Context, members: &Members) {
-        if let Some(pause) = self.folds.asked.ask(cx, members) {
-            self.folds.lead_after(cx, pause);
+    fn continue_round(&mut self) {
+        if let Some(pause) = self.states.folds.asked.ask(self.cx, self.members) {
+            self.states.folds.lead_after(self.cx, pause);
         }
     }
 
     /// Handles the question of a leader. Begins to compute the digest, unless this node can answer without it.
-    pub(crate) fn on_fold_request(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        leader: Sender,
-        raw: &RawFoldRequest,
-    ) {
+    pub fn on_fold_request(&mut self, leader: Sender, raw: &RawFoldRequest) {
         // A node that is about to have another checkpoint cannot judge the request. The leader asks again.
-        let is_busy = self.folds.is_installing() || matches!(self.folds.job, Job::Make(..));
-        if is_busy || !cx.is_member() || leader.slot.is_none() {
+        let is_busy = self.states.folds.is_installing() || matches!(self.states.folds.job, Job::Make(..));
+        if is_busy || !self.cx.is_member() || leader.slot.is_none() {
             return;
         }
-        let (nonce, settle) = (raw.nonce.get(), members.settle_time());
-        let is_older = cx.uptime() > raw.uptime() + settle;
-        let unknown = members.absences.listed_before(cx, cx.now() - raw.uptime()).filter(|_| is_older);
-        let wins = is_older || raw.uptime() <= cx.uptime() + settle && cx.me.id < leader.id;
-        if unknown.is_some() || wins && self.folds.asked.question.is_some() {
-            self.note_need(cx, members, Change::Other);
-            return answer(cx, leader, RawFoldVote::taking_lead(nonce, unknown));
+        let (nonce, settle) = (raw.nonce.get(), self.members.settle_time());
+        let is_older = self.cx.uptime() > raw.uptime() + settle;
+        let unknown = self.members.absences.listed_before(self.cx, self.cx.now() - raw.uptime()).filter(|_| is_older);
+        let wins = is_older || raw.uptime() <= self.cx.uptime() + settle && self.cx.me.id < leader.id;
+        if unknown.is_some() || wins && self.states.folds.asked.question.is_some() {
+            self.states.note_need(self.cx, self.members, Change::Other);
+            return answer(self.cx, leader, RawFoldVote::taking_lead(nonce, unknown));
         }
-        let folds = &mut self.folds;
-        folds.follow(cx, members);
+        let folds = &mut self.states.folds;
+        folds.follow(self.cx, self.members);
         folds.status.waits_for = raw.waits_for();
-        self.writers.end_era(raw.era.get());
+        self.states.writers.end_era(raw.era.get());
         if folds.asked.confirmed == Some(nonce) {
-            return confirm(cx, members, leader, nonce);
+            return confirm(self.cx, self.members, leader, nonce);
         }
         match &mut folds.job {
             Job::Answer(job, asker, asked) if job.era == raw.era.get() => (*asker, *asked) = (leader, *raw),
-            _ if cx.now() < folds.asked.digests_from => {}
+            _ if self.cx.now() < folds.asked.digests_from => {}
             job => {
                 *job = Job::Answer(Digest::new(raw.era.get()), leader, *raw);
-                folds.asked.digests_from = cx.now() + settle / DIGESTS_IN_SETTLE_TIME;
-                self.jobs.wake(cx);
+                folds.asked.digests_from = self.cx.now() + settle / DIGESTS_IN_SETTLE_TIME;
+                self.states.jobs.wake(self.cx);
             }
         }
     }
 
     /// Confirms a request if this node has the leader's digest.
-    fn on_digest(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        (leader, raw): (Sender, &RawFoldRequest),
-        digest: u64,
-    ) {
-        let is_there = |slot: MemberSlot| members.table.at(slot).is_some_and(|member| member.boot == leader.boot);
+    fn on_digest(&mut self, (leader, raw): (Sender, &RawFoldRequest), digest: u64) {
+        let is_there = |slot: MemberSlot| self.members.table.at(slot).is_some_and(|member| member.boot == leader.boot);
         if digest == raw.digest.get() && leader.slot.is_some_and(is_there) {
-            self.folds.asked.confirmed = Some(raw.nonce.get());
-            confirm(cx, members, leader, raw.nonce.get());
+            self.states.folds.asked.confirmed = Some(raw.nonce.get());
+            confirm(self.cx, self.members, leader, raw.nonce.get());
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::state::States;
 use crate::state::chores::Chore;
 use crate::state::reader::Reader;
 use crate::state::repair::missing_versions::Gaps;
+use crate::state::shared::returns::Returns;
 use crate::state::store::{Budget, Entry, EntryStage, LogKind, Store};
 use crate::types::{Instant, Span};
 
@@ -129,7 +130,7 @@ impl States {
                     self.drop_entry(now, slot);
                 }
                 EntryStage::Settling | EntryStage::Settled => {
-                    if !self.defend_attribute(cx, members, slot)
+                    if !self.durable_attributes(cx, members).defend_attribute(slot)
                         && !self.clean_up_contribution(cx, members, slot, budget)
                     {
                         self.settle_or_schedule(cx, members, slot);
@@ -166,7 +167,7 @@ impl States {
     /// Checks one entry for memory errors (rule R20 in `docs/rules.md`). Called periodically.
     pub(crate) fn scrub_state(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
-        self.report_returns(cx);
+        Returns::report_due(self, cx);
         let store = &self.store;
         let Some(slot) = self.scrub.next_entry(store) else { return };
         let log = store.get(slot).log();

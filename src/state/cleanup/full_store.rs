@@ -69,110 +69,115 @@ fn ask_for_rest(cx: &mut Context, sender: Sender, log: LogId, after: u64) {
     }
 }
 
+/// Carries out removals for which the store has no room.
+pub(in crate::state) struct FullStore<'a> {
+    states: &'a mut States,
+    cx: &'a mut Context,
+    members: &'a Members,
+}
+
 impl States {
+    pub(in crate::state) const fn full_store<'a>(
+        &'a mut self,
+        cx: &'a mut Context,
+        members: &'a Members,
+    ) -> FullStore<'a> {
+        FullStore { states: self, cx, members }
+    }
+}
+
+impl FullStore<'_> {
     /// Handles a page that has an entry for which there is no room. That version stays missing, so later comparisons request it
     /// again, with backoff.
-    pub(in crate::state) fn refuse_page(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        (sender, log): (Sender, LogSlot),
-        page: &WholePage<'_>,
-    ) {
-        let (head, record, until) = (page.head(), *self.store.log(log), cx.now() + members.settle_time());
-        cx.counters.state_refused += 1;
-        if self.gaps.find(head.owner, head.life).is_some_and(|index| self.gaps.get(index).has_maybe_removed) {
-            self.chores.add(log, Chore::DropOmitted, 0);
-            self.jobs.wake(cx);
+    pub fn refuse_page(&mut self, (sender, log): (Sender, LogSlot), page: &WholePage<'_>) {
+        let (head, record, until) =
+            (page.head(), *self.states.store.log(log), self.cx.now() + self.members.settle_time());
+        self.cx.counters.state_refused += 1;
+        if self
+            .states
+            .gaps
+            .find(head.owner, head.life)
+            .is_some_and(|index| self.states.gaps.get(index).has_maybe_removed)
+        {
+            self.states.chores.add(log, Chore::DropOmitted, 0);
+            self.states.jobs.wake(self.cx);
         }
-        self.gaps.give_up(record.id(), until);
-        if !cx.is_member() {
+        self.states.gaps.give_up(record.id(), until);
+        if !self.cx.is_member() {
             return;
         }
-        self.apply_unsets_in(cx, members, (sender, log), page);
+        self.apply_unsets_in((sender, log), page);
         let first = record.needed_after(head.floor);
         if (head.beyond > 0 || first < head.base)
-            && let Some(after) = self.scans.begin(cx.now(), (record.id(), first), until)
+            && let Some(after) = self.states.scans.begin(self.cx.now(), (record.id(), first), until)
         {
-            ask_for_rest(cx, sender, record.id(), after);
+            ask_for_rest(self.cx, sender, record.id(), after);
         }
     }
 
     /// Carries out the tombstones and unsets of a page that lie above the watermark, without storing them.
-    pub(in crate::state) fn apply_unsets_in(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        (sender, log): (Sender, LogSlot),
-        page: &WholePage<'_>,
-    ) {
-        let id = self.store.log(log).id();
-        if self.scans.advance(id, &page.head()) {
-            ask_for_rest(cx, sender, id, page.head().upto);
+    pub fn apply_unsets_in(&mut self, (sender, log): (Sender, LogSlot), page: &WholePage<'_>) {
+        let id = self.states.store.log(log).id();
+        if self.states.scans.advance(id, &page.head()) {
+            ask_for_rest(self.cx, sender, id, page.head().upto);
         }
-        let (complete, before) = (self.store.log(log).complete, self.store.len());
+        let (complete, before) = (self.states.store.log(log).complete, self.states.store.len());
         // An unset may name dozens of entries. The rest is left to the next scan.
         let mut drops_left = page.len() + 1;
         for draft in page.entries().map(|entry| entry.draft).filter(|draft| draft.version > complete) {
             let unset =
                 draft.nature.shared.then(|| Contribution::read(draft.value)).flatten().filter(|it| it.head.absent);
             for named in unset.iter().flat_map(Contribution::named_stamps) {
-                if drops_left > 0 && self.drop_target_at_once(cx, members, draft.key, named) {
+                if drops_left > 0 && self.drop_target_at_once(draft.key, named) {
                     drops_left -= 1;
                 }
             }
             if draft.nature.removed || unset.is_some() {
-                self.drop_predecessor(cx, log, &draft);
+                self.drop_predecessor(log, &draft);
             }
         }
-        if self.store.len() < before {
-            self.sync.reset_wait();
+        if self.states.store.len() < before {
+            self.states.sync.reset_wait();
         }
     }
 
     /// Drops the entry that a tombstone or an unset would replace. The floor stays, since the log does not show that yet.
-    fn drop_predecessor(&mut self, cx: &mut Context, log: LogSlot, draft: &Draft<'_>) {
-        let (store, id) = (&self.store, self.store.log(log).id());
+    fn drop_predecessor(&mut self, log: LogSlot, draft: &Draft<'_>) {
+        let (store, id) = (&self.states.store, self.states.store.log(log).id());
         let held = if draft.nature.shared {
             store.contributions_by(id, draft.key).next()
         } else {
             store.find(id.owner, draft.key)
         };
         if let Some(slot) = held.filter(|slot| store.stamp_of(*slot) < id.at(draft.version)) {
-            self.drop_omitted(cx, slot);
+            self.states.drop_omitted(self.cx, slot);
         }
     }
 
     /// Drops an entry that an unset names, without the usual wait. Another member's account is left to that member, if it is
     /// up. Otherwise the unset takes the account's place, and stays while an absent process may have a longer one.
     /// Returns whether the entry is gone.
-    pub(in crate::state) fn drop_target_at_once(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        key: &[u8],
-        named: Stamp,
-    ) -> bool {
-        let (keys, log) = (self.reader(), named.log());
+    pub fn drop_target_at_once(&mut self, key: &[u8], named: Stamp) -> bool {
+        let (keys, log) = (self.states.reader(), named.log());
         let Some(held) = keys.contribution_in(log, key).filter(|held| named.covers(&held.last_write())) else {
             return false;
         };
-        let (slot, is_own) = (held.slot, self.writers.is_writable(&self.store, log));
-        let has_ended = || keys.writer_slot(&members.table, self.store.get(slot).log()).is_none();
+        let (slot, is_own) = (held.slot, self.states.writers.is_writable(&self.states.store, log));
+        let has_ended = || keys.writer_slot(&self.members.table, self.states.store.get(slot).log()).is_none();
         let may_go = match log.kind() {
             LogKind::Checkpoint => false,
             _ if is_set(&held) && Removals::any_in(held.content) => false,
-            _ if is_own => cx.phase() == Phase::Joined,
-            _ => held.head.absent || held.head.rule.replaces() || cx.life.has_caught_up() && has_ended(),
+            _ if is_own => self.cx.phase() == Phase::Joined,
+            _ => held.head.absent || held.head.rule.replaces() || self.cx.life.has_caught_up() && has_ended(),
         };
-        if !may_go || !Descent::drop_targets_for_page(self, cx, &[slot], None) {
+        if !may_go || !Descent::drop_targets_for_page(self.states, self.cx, &[slot], None) {
             return false;
         }
         if is_own {
-            return self.rewrite_own(cx, members, slot, (key, None));
+            return self.states.cleaner(self.cx, self.members).rewrite_own(slot, (key, None));
         }
-        self.emit_changed(cx, slot, true);
-        self.drop_obsolete(cx, slot);
+        self.states.emit_changed(self.cx, slot, true);
+        self.states.drop_obsolete(self.cx, slot);
         true
     }
 }

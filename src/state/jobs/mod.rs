@@ -20,6 +20,7 @@
 
 mod chores;
 
+use self::chores::ChoreSteps;
 use super::States;
 use super::store::Budget;
 use crate::context::{Context, Timer};
@@ -92,7 +93,7 @@ impl States {
         budget = Budget::new(budget.left() + whole / 2);
         if core::mem::take(&mut self.jobs.is_pending) {
             self.continue_visible_jobs(cx, members, &mut budget);
-            self.continue_fold(cx, members, has_majority, &mut budget);
+            self.fold_steps(cx, members).continue_fold(has_majority, &mut budget);
             self.continue_cleanup(cx, members, &mut budget);
         }
         self.handle_deadlines(cx, members, &mut budget);
@@ -121,7 +122,7 @@ impl States {
         self.continue_unsets(cx, members, budget);
         self.resets.step(&mut self.store, (&mut self.chores, &mut self.gossip), cx, budget);
         Descent::continue_job(self, cx, budget);
-        self.continue_chores(cx, members, budget);
+        ChoreSteps::new(self, cx, members).continue_chores(budget);
         self.sweep_logs(cx, budget);
         self.continue_install(cx, members, budget);
         self.note_root_change(cx.now(), root);

@@ -90,7 +90,7 @@ impl States {
         check_value(cx, key, value.unwrap_or(&[]))?;
         // The new value comes first, so that a refusal changes nothing, and the key is never without a value.
         let written = match value {
-            Some(value) if durable => self.set_durable(cx, members, write, value).map(|()| {
+            Some(value) if durable => self.durable_attributes(cx, members).set_durable(write, value).map(|()| {
                 let last = self.writers.last;
                 // A tombstone takes less room than the value that it replaces.
                 let _had_value = remove_ephemeral(self, cx, members, key, class);
@@ -98,9 +98,9 @@ impl States {
             }),
             Some(value) => check_room_to_unset(self, cx, key, value).and_then(|()| {
                 self.write_own(cx, members, key, value, plain(class), ttl)?;
-                self.unset_durable(cx, members, key, class).map(drop)
+                self.durable_attributes(cx, members).unset_durable(key, class).map(drop)
             }),
-            None => self.unset_durable(cx, members, key, class).and_then(|had_durable| {
+            None => self.durable_attributes(cx, members).unset_durable(key, class).and_then(|had_durable| {
                 (remove_ephemeral(self, cx, members, key, class)? || had_durable).ok_or(Refusal::NoSuchKey)
             }),
         };

@@ -141,7 +141,7 @@ impl WriteAll {
                         // The room is reserved, so only the versions can have run out.
                         Err(refusal) => return Err(refusal),
                     }
-                    if states.unset_durable(cx, members, key, Class::Urgent)? {
+                    if states.durable_attributes(cx, members).unset_durable(key, Class::Urgent)? {
                         budget.spend(2 * Budget::CHANGE);
                     }
                 }

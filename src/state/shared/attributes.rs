@@ -98,58 +98,67 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// Writes and defends this node's durable attributes.
+pub(in crate::state) struct DurableAttributes<'a> {
+    states: &'a mut States,
+    cx: &'a mut Context,
+    members: &'a Members,
+}
+
 impl States {
+    pub(in crate::state) const fn durable_attributes<'a>(
+        &'a mut self,
+        cx: &'a mut Context,
+        members: &'a Members,
+    ) -> DurableAttributes<'a> {
+        DurableAttributes { states: self, cx, members }
+    }
+}
+
+impl DurableAttributes<'_> {
     /// Sets a durable attribute of this node. The caller has checked the key and the length of the value.
-    pub(in crate::state) fn set_durable(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        write: &Write<'_>,
-        value: &[u8],
-    ) -> Result<(), Refusal> {
-        write_durable(self, cx, members, (write.key, write.class), Content::Value(value), write.ttl)
+    pub fn set_durable(&mut self, write: &Write<'_>, value: &[u8]) -> Result<(), Refusal> {
+        write_durable(self.states, self.cx, self.members, (write.key, write.class), Content::Value(value), write.ttl)
     }
 
     /// Removes the durable value of an attribute of this node. Returns whether it had one.
-    pub(in crate::state) fn unset_durable(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        key: &[u8],
-        class: Class,
-    ) -> Result<bool, Refusal> {
-        if self.reader().durable_value(cx.me.id, key).is_none() {
+    pub fn unset_durable(&mut self, key: &[u8], class: Class) -> Result<bool, Refusal> {
+        if self.states.reader().durable_value(self.cx.me.id, key).is_none() {
             return Ok(false);
         }
-        write_durable(self, cx, members, (key, class), Content::Unset, None).map(|()| true)
+        write_durable(self.states, self.cx, self.members, (key, class), Content::Unset, None).map(|()| true)
     }
 
     /// Notes a received contribution that has taken effect. If it is to an attribute of this node, its deadline becomes due.
-    pub(in crate::state) fn note_durable(&mut self, cx: &mut Context, slot: EntrySlot) {
-        if self.reader().answer_to(cx, slot).is_some() {
-            self.deadlines.set(cx.now(), slot, cx.now());
-            self.jobs.arm(cx, self.deadlines.first());
+    pub fn note_durable(&mut self, slot: EntrySlot) {
+        if self.states.reader().answer_to(self.cx, slot).is_some() {
+            self.states.deadlines.set(self.cx.now(), slot, self.cx.now());
+            self.states.jobs.arm(self.cx, self.states.deadlines.first());
         }
     }
 
     /// Overwrites the entry in a slot, whose deadline has come, if another process of this name has written it, and it
     /// hides a write of this one. Returns whether that is so. It has then set the next deadline.
-    pub(in crate::state) fn defend_attribute(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
-        let is_ending = matches!(cx.phase(), Phase::Leaving | Phase::Left);
-        let Some(content) = self.reader().answer_to(cx, slot).filter(|_| !is_ending) else { return false };
-        let (entry, key) = (*self.store.get(slot), Key::of_entry(DurableKey::shown(self.store.key(slot))));
+    pub fn defend_attribute(&mut self, slot: EntrySlot) -> bool {
+        let is_ending = matches!(self.cx.phase(), Phase::Leaving | Phase::Left);
+        let Some(content) = self.states.reader().answer_to(self.cx, slot).filter(|_| !is_ending) else { return false };
+        let (entry, key) =
+            (*self.states.store.get(slot), Key::of_entry(DurableKey::shown(self.states.store.key(slot))));
         let ttl = match content {
-            Content::ValueOf(own) => {
-                self.store.ttl(own).map(|ttl| ttl.saturating_sub(self.store.get(own).born.age(cx.now())))
-            }
+            Content::ValueOf(own) => self
+                .states
+                .store
+                .ttl(own)
+                .map(|ttl| ttl.saturating_sub(self.states.store.get(own).born.age(self.cx.now()))),
             Content::Value(_) | Content::Unset => None,
         };
-        let written = check_phase(cx)
-            .and_then(|()| write_durable(self, cx, members, (key.as_bytes(), Class::Normal), content, ttl));
-        if self.store.still_holds(slot, &entry) {
-            self.settle_or_schedule(cx, members, slot);
-            if written.is_err() && self.store.get(slot).stage() == EntryStage::Settled {
-                self.check_again_at(cx, slot, cx.now() + members.settle_time());
+        let written = check_phase(self.cx).and_then(|()| {
+            write_durable(self.states, self.cx, self.members, (key.as_bytes(), Class::Normal), content, ttl)
+        });
+        if self.states.store.still_holds(slot, &entry) {
+            self.states.settle_or_schedule(self.cx, self.members, slot);
+            if written.is_err() && self.states.store.get(slot).stage() == EntryStage::Settled {
+                self.states.check_again_at(self.cx, slot, self.cx.now() + self.members.settle_time());
             }
         }
         true

@@ -225,57 +225,66 @@ fn has_waited_for_absent(cx: &Context, members: &Members, age: Span) -> bool {
         && (age >= cx.params.down_retention || cx.life.has_caught_up() && members.absent_before(cx, now).is_none())
 }
 
+/// Applies the rules of this module to single entries.
+pub(in crate::state) struct Cleaner<'a> {
+    states: &'a mut States,
+    cx: &'a mut Context,
+    members: &'a Members,
+}
+
 impl States {
+    pub(in crate::state) const fn cleaner<'a>(&'a mut self, cx: &'a mut Context, members: &'a Members) -> Cleaner<'a> {
+        Cleaner { states: self, cx, members }
+    }
+}
+
+impl Cleaner<'_> {
     /// Schedules a look at an entry that has taken effect, and at the accounts from which it takes something away.
-    pub(in crate::state) fn schedule_cleaning(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
-        let (now, store) = (cx.now(), &self.store);
+    pub fn schedule_cleaning(&mut self, slot: EntrySlot) {
+        let (now, store) = (self.cx.now(), &self.states.store);
         let Some(shape) = store.shape_of(slot) else { return };
         if store.get(slot).is_tombstone() {
             // A crowded store may forget the tombstone before the next poll.
             let namers = store.namers(store.key(slot), store.stamp_of(slot)).flatten().take(FEW);
             for (_, unset) in namers.filter(|(_, it)| store.shape_of(*it).is_some_and(Shape::is_unset_of_accounts)) {
-                self.deadlines.bring_forward(now, unset, now);
+                self.states.deadlines.bring_forward(now, unset, now);
             }
-            return self.jobs.arm(cx, self.deadlines.first());
+            return self.states.jobs.arm(self.cx, self.states.deadlines.first());
         }
         // Several removals of elements share one rewrite.
-        let soon = if shape.is_unset_of_accounts() { now } else { now + cx.params.gossip_interval };
-        let settled = soon + members.settle_time() + PAUSE_MIN;
-        if shape.is_unset_of_accounts() || !shape.has_value() && shape.has_stamps() && self.reader().is_overfull(cx) {
-            self.deadlines.bring_forward(now, slot, now);
+        let soon = if shape.is_unset_of_accounts() { now } else { now + self.cx.params.gossip_interval };
+        let settled = soon + self.members.settle_time() + PAUSE_MIN;
+        if shape.is_unset_of_accounts()
+            || !shape.has_value() && shape.has_stamps() && self.states.reader().is_overfull(self.cx)
+        {
+            self.states.deadlines.bring_forward(now, slot, now);
         } else if shape.rule == Some(MergeRule::Set) {
-            self.deadlines.bring_forward(now, slot, settled);
+            self.states.deadlines.bring_forward(now, slot, settled);
         } else {
             return;
         }
         for other in store.dependents(slot).filter(|other| store.shape_of(*other).is_some_and(Shape::is_part)) {
             if store.log(store.get(other).log()).is_writable {
-                self.deadlines.bring_forward(now, other, soon);
+                self.states.deadlines.bring_forward(now, other, soon);
             } else if store.shape_of(other).is_some_and(|shape| shape.rule == Some(MergeRule::Set)) {
-                self.deadlines.bring_forward(now, other, settled);
+                self.states.deadlines.bring_forward(now, other, settled);
             }
         }
-        self.jobs.arm(cx, self.deadlines.first());
+        self.states.jobs.arm(self.cx, self.states.deadlines.first());
     }
 
     /// Cleans or drops an entry that [is cleaned here](is_cleaned_here), or schedules that. Returns `false` if it does neither.
-    pub(super) fn clean_up_account(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        slot: EntrySlot,
-        budget: &mut Budget,
-    ) -> bool {
-        let (now, shape) = (cx.now(), self.store.shape_of(slot).unwrap_or_default());
+    pub(super) fn clean_up_account(&mut self, slot: EntrySlot, budget: &mut Budget) -> bool {
+        let (now, shape) = (self.cx.now(), self.states.store.shape_of(slot).unwrap_or_default());
         // Each target, element and removal takes a few searches.
         let keepers = if shape.rule == Some(MergeRule::Set) { KEEPERS_TRIED } else { 0 };
-        budget.spend((self.store.stored_len(slot) / BYTES_PER_LOOK + keepers) as u32);
+        budget.spend((self.states.store.stored_len(slot) / BYTES_PER_LOOK + keepers) as u32);
         let outcome = if shape.is_unset_of_accounts() {
-            self.check_unset(cx, members, slot)
-        } else if self.writers.is_writable(&self.store, self.store.stamp_of(slot).log()) {
-            self.clean_own_account(cx, members, slot)
+            self.check_unset(slot)
+        } else if self.states.writers.is_writable(&self.states.store, self.states.store.stamp_of(slot).log()) {
+            self.clean_own_account(slot)
         } else if shape.rule == Some(MergeRule::Set) {
-            self.check_foreign_set(cx, members, slot, budget)
+            self.check_foreign_set(slot, budget)
         } else {
             Outcome::Stays
         };
@@ -284,126 +293,124 @@ impl States {
             Outcome::Stays => return false,
             Outcome::GoesAt(at) => at,
             Outcome::Waits => {
-                now + (self.store.get(slot).born.age(now) / 2).min(members.settle_time() * PAUSE_MAX).max(PAUSE_MIN)
+                now + (self.states.store.get(slot).born.age(now) / 2)
+                    .min(self.members.settle_time() * PAUSE_MAX)
+                    .max(PAUSE_MIN)
             }
         };
-        self.settle_or_schedule(cx, members, slot);
-        self.deadlines.bring_forward(now, slot, at);
-        self.jobs.arm(cx, self.deadlines.first());
+        self.states.settle_or_schedule(self.cx, self.members, slot);
+        self.states.deadlines.bring_forward(now, slot, at);
+        self.states.jobs.arm(self.cx, self.states.deadlines.first());
         true
     }
 
     /// Drops an unset whose effect shows here. All members do so at the same age, or earlier if they need the room.
-    fn check_unset(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> Outcome {
-        let (keys, born) = (self.reader(), self.store.get(slot).born);
+    fn check_unset(&mut self, slot: EntrySlot) -> Outcome {
+        let (keys, born) = (self.states.reader(), self.states.store.get(slot).born);
         let Some(unset) = keys.held_at(slot) else { return Outcome::Stays };
-        let is_gone = |named| keys.is_gone_for_good(cx, members, (unset.key, named), born.age(cx.now()));
-        let has_shown = self.store.removals.contains(slot);
+        let is_gone = |named| keys.is_gone_for_good(self.cx, self.members, (unset.key, named), born.age(self.cx.now()));
+        let has_shown = self.states.store.removals.contains(slot);
         if keys.is_needed_unset(unset.key, unset.stamp, &unset) || !(has_shown || unset.named_stamps().all(is_gone)) {
-            self.store.removals.remove(slot);
+            self.states.store.removals.remove(slot);
             return Outcome::Waits;
         }
-        self.store.removals.insert(slot);
-        let end = born.at_age(members.settle_time() * 2 * CLEANED_AFTER);
-        if cx.now() < end {
+        self.states.store.removals.insert(slot);
+        let end = born.at_age(self.members.settle_time() * 2 * CLEANED_AFTER);
+        if self.cx.now() < end {
             return Outcome::GoesAt(end);
         }
-        self.drop_obsolete(cx, slot);
+        self.states.drop_obsolete(self.cx, slot);
         Outcome::Gone
     }
 
     /// Drops the targets of an unset at once, if the store has nothing but its reserve left.
-    pub(super) fn drop_targets_if_overfull(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
-        let Some(key) = Key::new(self.store.key(slot)).filter(|_| self.reader().is_overfull(cx)) else { return };
-        let (entry, mut nth) = (*self.store.get(slot), 0);
-        while self.store.still_holds(slot, &entry)
-            && let Some(named) = self.reader().held_at(slot).filter(|it| it.head.absent).and_then(|it| it.stamp_at(nth))
+    pub(super) fn drop_targets_if_overfull(&mut self, slot: EntrySlot) {
+        let Some(key) = Key::new(self.states.store.key(slot)).filter(|_| self.states.reader().is_overfull(self.cx))
+        else {
+            return;
+        };
+        let (entry, mut nth) = (*self.states.store.get(slot), 0);
+        while self.states.store.still_holds(slot, &entry)
+            && let Some(named) =
+                self.states.reader().held_at(slot).filter(|it| it.head.absent).and_then(|it| it.stamp_at(nth))
         {
-            self.drop_target_at_once(cx, members, key.as_bytes(), named);
+            self.states.full_store(self.cx, self.members).drop_target_at_once(key.as_bytes(), named);
             nth += 1;
         }
     }
 
     /// Rewrites or removes an account of this process, if something of it was unset or removed.
-    fn clean_own_account(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> Outcome {
-        let Some(key) = Key::new(self.store.key(slot)).filter(|_| cx.phase() == Phase::Joined) else {
+    fn clean_own_account(&mut self, slot: EntrySlot) -> Outcome {
+        let Some(key) = Key::new(self.states.store.key(slot)).filter(|_| self.cx.phase() == Phase::Joined) else {
             return Outcome::Stays;
         };
-        if self.store.is_marked(slot) {
+        if self.states.store.is_marked(slot) {
             return Outcome::Waits;
         }
-        let (entry, key, mut scratch) = (*self.store.get(slot), key.as_bytes(), self.take_scratch());
-        let (keys, buf) = (self.reader(), &mut scratch[..value_len_max(cx, key)]);
-        let cleaned = keys.held_at(slot).and_then(|held| keys.encode_cleaned(cx, members, held, buf));
+        let (entry, key, mut scratch) = (*self.states.store.get(slot), key.as_bytes(), self.states.take_scratch());
+        let (keys, buf) = (self.states.reader(), &mut scratch[..value_len_max(self.cx, key)]);
+        let cleaned = keys.held_at(slot).and_then(|held| keys.encode_cleaned(self.cx, self.members, held, buf));
         let outcome = match cleaned.unwrap_or(Cleaned::Unchanged) {
-            Cleaned::Unchanged if self.store.shape_of(slot).is_some_and(Shape::has_removals) => Outcome::Waits,
+            Cleaned::Unchanged if self.states.store.shape_of(slot).is_some_and(Shape::has_removals) => Outcome::Waits,
             Cleaned::Unchanged => Outcome::Stays,
-            Cleaned::Tombstone => self.replace_own(cx, members, slot, (key, None)),
-            Cleaned::Rewritten(len) => self.replace_own(cx, members, slot, (key, Some(&scratch[..len]))),
+            Cleaned::Tombstone => self.replace_own(slot, (key, None)),
+            Cleaned::Rewritten(len) => self.replace_own(slot, (key, Some(&scratch[..len]))),
         };
-        self.scratch = scratch;
-        debug_assert!(outcome == Outcome::Gone || self.store.still_holds(slot, &entry));
+        self.states.scratch = scratch;
+        debug_assert!(outcome == Outcome::Gone || self.states.store.still_holds(slot, &entry));
         outcome
     }
 
-    fn replace_own(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        slot: EntrySlot,
-        new: (&[u8], Option<&[u8]>),
-    ) -> Outcome {
-        if self.rewrite_own(cx, members, slot, new) { Outcome::Gone } else { Outcome::Waits }
+    fn replace_own(&mut self, slot: EntrySlot, new: (&[u8], Option<&[u8]>)) -> Outcome {
+        if self.rewrite_own(slot, new) { Outcome::Gone } else { Outcome::Waits }
     }
 
     /// Replaces a contribution of this process by a value or a tombstone. Returns whether that was possible.
-    pub(in crate::state) fn rewrite_own(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        slot: EntrySlot,
-        (key, value): (&[u8], Option<&[u8]>),
-    ) -> bool {
-        let (entry, last) = (*self.store.get(slot), self.writers.last);
+    pub fn rewrite_own(&mut self, slot: EntrySlot, (key, value): (&[u8], Option<&[u8]>)) -> bool {
+        let (entry, last) = (*self.states.store.get(slot), self.states.writers.last);
         let nature = Nature { removed: value.is_none(), ..entry.nature() };
-        let written = self.append(cx, members, entry.log(), (key, value.unwrap_or(&[])), (nature, None), Room::ToHold);
+        let written = self.states.append(
+            self.cx,
+            self.members,
+            entry.log(),
+            (key, value.unwrap_or(&[])),
+            (nature, None),
+            Room::ToHold,
+        );
         // The program may ask for its own last write.
-        self.writers.last = last;
-        cx.counters.state_refused += u64::from(written.is_err());
+        self.states.writers.last = last;
+        self.cx.counters.state_refused += u64::from(written.is_err());
         written.is_ok()
     }
 
     /// Drops another process's entry of a set if it was unset or is spent, and its writer is not up.
-    fn check_foreign_set(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        slot: EntrySlot,
-        budget: &mut Budget,
-    ) -> Outcome {
-        let keys = self.reader();
+    fn check_foreign_set(&mut self, slot: EntrySlot, budget: &mut Budget) -> Outcome {
+        let keys = self.states.reader();
         let Some(held) = keys.held_at(slot) else { return Outcome::Stays };
         let is_unset = keys.is_superseded(&held);
         if !(is_unset || keys.is_empty_part(held) && keys.has_other_keeper(&held)) {
             return Outcome::Stays;
         }
         // A node that has just started does not know yet who is up.
-        if !cx.life.has_caught_up() || keys.writer_slot(&members.table, self.store.get(slot).log()).is_some() {
+        if !self.cx.life.has_caught_up()
+            || keys.writer_slot(&self.members.table, self.states.store.get(slot).log()).is_some()
+        {
             return Outcome::Waits;
         }
         let group = if is_unset {
-            let may_go = keys.is_obsolete(cx, &held) && !keys.needs_removals_after_unset(cx, members, &held);
+            let may_go =
+                keys.is_obsolete(self.cx, &held) && !keys.needs_removals_after_unset(self.cx, self.members, &held);
             may_go.then(|| ArrayVec::from_iter([slot]))
         } else {
-            keys.spent_group(cx, members, held)
+            keys.spent_group(self.cx, self.members, held)
         };
         let Some(group) = group else { return Outcome::Waits };
-        if is_unset && !Descent::drop_targets_within(self, cx, &group, None, budget) {
-            return Outcome::GoesAt(cx.now());
+        if is_unset && !Descent::drop_targets_within(self.states, self.cx, &group, None, budget) {
+            return Outcome::GoesAt(self.cx.now());
         }
         for slot in group {
-            budget.spend_on(&self.store, slot);
-            self.drop_obsolete(cx, slot);
+            budget.spend_on(&self.states.store, slot);
+            self.states.drop_obsolete(self.cx, slot);
         }
         Outcome::Gone
     }

@@ -199,14 +199,14 @@ impl States {
         budget: &mut Budget,
     ) -> bool {
         let (now, entry) = (cx.now(), *self.store.get(slot));
-        self.drop_targets_if_overfull(cx, members, slot);
+        self.cleaner(cx, members).drop_targets_if_overfull(slot);
         if !self.store.still_holds(slot, &entry) {
             return true;
         }
         let keys = self.reader();
         let Some(held) = keys.held_at(slot) else { return false };
         if is_cleaned_here(&held) {
-            return self.clean_up_account(cx, members, slot, budget);
+            return self.cleaner(cx, members).clean_up_account(slot, budget);
         }
         let is_old_removal =
             || entry.born.age(now) >= cx.params.tombstone_retention && keys.is_removal(now, members, slot);
@@ -328,7 +328,7 @@ impl States {
     /// Replaces a contribution of this process by a tombstone. Returns whether that was possible.
     fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
         let key = Key::of_entry(self.store.key(slot));
-        self.rewrite_own(cx, members, slot, (key.as_bytes(), None))
+        self.cleaner(cx, members).rewrite_own(slot, (key.as_bytes(), None))
     }
 }
 

@@ -6,13 +6,12 @@
 
 use arrayvec::ArrayVec;
 
-use super::values::{Held, has_part_upto};
+use super::values::{Held, checksum_of, has_part_upto};
 use super::writer_logs::Role;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::checkpoints::checksum_of;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::{Room, value_len_max};
 use crate::state::reader::Reader;

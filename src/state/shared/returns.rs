@@ -53,24 +53,26 @@ impl States {
         let log = self.store.log(self.store.get(slot).log());
         let (floor, at) = (log.id().at(log.floor), cx.now() + members.settle_time() * CATCH_UP_SETTLE_TIMES);
         if self.returns.0.try_push((key, floor, at)).is_err() {
-            self.judge_return(cx, slot, floor.version);
+            Returns::judge(self, cx, slot, floor.version);
         }
     }
+}
 
+impl Returns {
     /// Reports the accounts whose removal has not come in time.
-    pub(in crate::state) fn report_returns(&mut self, cx: &mut Context) {
-        if let Some(due) = self.returns.0.iter().position(|(.., at)| *at <= cx.now()) {
-            let (key, floor, _) = self.returns.0.remove(due);
-            let slot = self.store.contributions_by(floor.log(), key.as_bytes()).next();
-            if let Some(slot) = slot.filter(|slot| !self.store.get(*slot).is_tombstone()) {
-                self.judge_return(cx, slot, floor.version);
+    pub(in crate::state) fn report_due(states: &mut States, cx: &mut Context) {
+        if let Some(due) = states.returns.0.iter().position(|(.., at)| *at <= cx.now()) {
+            let (key, floor, _) = states.returns.0.remove(due);
+            let slot = states.store.contributions_by(floor.log(), key.as_bytes()).next();
+            if let Some(slot) = slot.filter(|slot| !states.store.get(*slot).is_tombstone()) {
+                Self::judge(states, cx, slot, floor.version);
             }
         }
     }
 
     /// Reports an account if something counts that it has had since `floor`, or if it still waits behind a gap.
-    fn judge_return(&mut self, cx: &mut Context, slot: EntrySlot, floor: u64) {
-        let (folds, keys) = self.folds_and_keys();
+    fn judge(states: &mut States, cx: &mut Context, slot: EntrySlot, floor: u64) {
+        let (folds, keys) = states.folds_and_keys();
         if keys.held_at(slot).is_none_or(|held| keys.counts_from(held, floor)) {
             folds.dropped.report(&mut cx.counters, keys, slot);
         }

@@ -16,6 +16,7 @@ use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, gr
 use crate::state::reader::Reader;
 use crate::state::store::{Aside, FEW, LogId, LogKind, Mention, Rules, Shape, Stamp};
 use crate::types::MergeRule;
+use crate::wire::shared_hash;
 
 /// A read of a shared key compares this many writers' entries with all others in one pass.
 const BATCH: usize = 1_024;
@@ -108,6 +109,16 @@ pub(in crate::state) struct UnsetUpto {
     pub version: u64,
     /// For a counter: its running total at that version.
     pub total: Option<i64>,
+}
+
+/// Returns the share of a write in a [checksum](checksum_of).
+pub(in crate::state) fn hash_of(write: Stamp) -> u64 {
+    shared_hash(&write.to_bytes()).as_u64()
+}
+
+/// Returns the checksum of a checkpoint's total. For an account, and for a total without one, it is the hash of the stamp.
+pub(in crate::state) fn checksum_of(held: &Held<'_>) -> u64 {
+    held.checksum().filter(|_| held.stamp.log().kind() == LogKind::Checkpoint).unwrap_or_else(|| hash_of(held.stamp))
 }
 
 impl<'a> Deref for Held<'a> {

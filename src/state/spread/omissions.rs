@@ -14,37 +14,35 @@ const OMITTED_MAX: usize = 64;
 /// The versions of a page that are applied even below the watermark, because two processes with one name have used them.
 pub(super) type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
 
-impl States {
-    /// Drops the entries up to the floor of a page that are held here and missing from it (rules R13 and R14 in
-    /// `docs/rules.md`). If the log has gaps, only marks them, because a gap may have a later write of the same key. Adds
-    /// to `reused_versions` each version under which the page has a different entry that has to replace the held one.
-    pub(super) fn apply_removals(
-        &mut self,
-        cx: &mut Context,
-        log: LogSlot,
-        page: &WholePage<'_>,
-        reused_versions: &mut ReusedVersions,
-    ) {
-        let head = page.head();
-        let gaps = self.gaps.find(head.owner, head.life);
-        let mut drafts = page.entries().map(|entry| entry.draft).peekable();
-        let mut next = self.store.first_after(log, head.base);
-        while let Some(slot) = next.filter(|slot| self.store.get(*slot).version() <= head.upto) {
-            next = self.store.next_in_log(slot);
-            let entry = *self.store.get(slot);
-            while drafts.next_if(|draft| draft.version < entry.version()).is_some() {}
-            if let Some(draft) = drafts.next_if(|draft| draft.version == entry.version()) {
-                if entry.sends == MAYBE_REMOVED {
-                    self.store.get_mut(slot).sends = SENDS_DONE;
-                }
-                reused_versions.extend((entry.check < draft.check).then_some(draft.version));
-            } else if shows_end(&self.store, page, slot) {
-                if let Some(index) = gaps {
-                    self.store.get_mut(slot).sends = MAYBE_REMOVED;
-                    self.gaps.get_mut(index).has_maybe_removed = true;
-                } else {
-                    self.drop_omitted(cx, slot);
-                }
+/// Drops the entries up to the floor of a page that are held here and missing from it (rules R13 and R14 in
+/// `docs/rules.md`). If the log has gaps, only marks them, because a gap may have a later write of the same key. Adds
+/// to `reused_versions` each version under which the page has a different entry that has to replace the held one.
+pub(super) fn apply_removals(
+    states: &mut States,
+    cx: &mut Context,
+    log: LogSlot,
+    page: &WholePage<'_>,
+    reused_versions: &mut ReusedVersions,
+) {
+    let head = page.head();
+    let gaps = states.gaps.find(head.owner, head.life);
+    let mut drafts = page.entries().map(|entry| entry.draft).peekable();
+    let mut next = states.store.first_after(log, head.base);
+    while let Some(slot) = next.filter(|slot| states.store.get(*slot).version() <= head.upto) {
+        next = states.store.next_in_log(slot);
+        let entry = *states.store.get(slot);
+        while drafts.next_if(|draft| draft.version < entry.version()).is_some() {}
+        if let Some(draft) = drafts.next_if(|draft| draft.version == entry.version()) {
+            if entry.sends == MAYBE_REMOVED {
+                states.store.get_mut(slot).sends = SENDS_DONE;
+            }
+            reused_versions.extend((entry.check < draft.check).then_some(draft.version));
+        } else if shows_end(&states.store, page, slot) {
+            if let Some(index) = gaps {
+                states.store.get_mut(slot).sends = MAYBE_REMOVED;
+                states.gaps.get_mut(index).has_maybe_removed = true;
+            } else {
+                states.drop_omitted(cx, slot);
             }
         }
     }

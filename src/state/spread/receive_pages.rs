@@ -9,7 +9,7 @@
 //! reason, entries after a gap in a writer log are [held back](crate::state::store::Store::is_held_back).
 
 use super::gossip::schedule_round_within;
-use super::omissions::{ReusedVersions, part_to_apply};
+use super::omissions::{ReusedVersions, apply_removals, part_to_apply};
 use super::store_entries::replaced_by;
 use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::{Context, Sender, Timer};
@@ -186,7 +186,7 @@ impl States {
         }
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
-        self.apply_removals(cx, log, page, &mut reused_versions);
+        apply_removals(self, cx, log, page, &mut reused_versions);
         let has_later_versions = head.upto > complete;
         let stop = if has_later_versions || !reused_versions.is_empty() {
             self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Advances))
@@ -227,8 +227,8 @@ impl States {
             }
             let stop = if cx.life.refused_at.is_some() && self.store.log(log).id().kind().is_of_writer() {
                 // A full store has no room for entries that would have to wait, and cannot wait for omitted ones.
-                self.apply_removals(cx, log, page, &mut reused_versions);
-                self.apply_unsets_in(cx, members, (sender, log), page);
+                apply_removals(self, cx, log, page, &mut reused_versions);
+                self.full_store(cx, members).apply_unsets_in((sender, log), page);
                 None
             } else {
                 self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays))
@@ -236,7 +236,7 @@ impl States {
             self.note_root_change(now, root);
             return stop.unwrap_or(PageResult::Done);
         }
-        self.apply_removals(cx, log, page, &mut reused_versions);
+        apply_removals(self, cx, log, page, &mut reused_versions);
         let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
         if let (Some(index), None) = (self.gaps.find(head.owner, head.life), stop) {
             if page.len() == 0 {
@@ -284,7 +284,7 @@ impl States {
                     return Some(postpone(self, log));
                 }
                 EntryResult::NoRoom => {
-                    self.refuse_page(cx, members, (sender, log), page);
+                    self.full_store(cx, members).refuse_page((sender, log), page);
                     return Some(PageResult::NoRoom);
                 }
             }

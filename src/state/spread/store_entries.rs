@@ -79,9 +79,9 @@ impl States {
         self.store.note_effect(slot);
         self.reader().emit_conflict(cx, slot);
         self.note_contribution(cx, members, slot);
-        self.schedule_cleaning(cx, members, slot);
+        self.cleaner(cx, members).schedule_cleaning(slot);
         if is_received {
-            self.note_durable(cx, slot);
+            self.durable_attributes(cx, members).note_durable(slot);
         }
         if is_received && cx.is_member() {
             let (folds, keys) = self.folds_and_keys();
