@@ -271,7 +271,7 @@ impl Store {
             + Names::memory_bytes(limits)
             + Forest::memory_bytes(slots)
             + Tree::memory_bytes(order::signposts_for(slots))
-            + 2 * SlotSet::memory_bytes(logs)
+            + SlotSet::memory_bytes(logs)
             + 2 * Tree::memory_bytes(logs)
             + Hidden::memory_bytes(slots, logs)
             + Index::dense_memory_bytes(logs)
