@@ -136,7 +136,8 @@ pub fn played_writers(meter: &mut dyn Meter, size: u32) -> Network<'_> {
 
     network.phase = "all leave, and the node folds their logs";
     network.puppets.iter_mut().for_each(|puppet| (puppet.state, puppet.is_silent) = (State::Left, true));
-    send_profiles(&mut network);
+    // All leave at once. A fold would spare those who left after its horizon, and they alone would need no further one.
+    (FIRST_PUPPET..FIRST_PUPPET + all).for_each(|number| network.send_as_puppet(number, 0, |_| {}));
     network.run(60_000);
     let node = network.node(0);
     assert_eq!(
