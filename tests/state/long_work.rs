@@ -81,7 +81,7 @@ fn no_call_grows_with_the_writers_of_a_key() {
         calls.iter().filter(|call| call.method == method).map(|call| call.cost).max().expect("it is called")
     };
     // The worst datagram is full of tombstones, each of which replaces an entry that is full of stamps.
-    assert!(longest(&few, "receive") > 4 * STEP);
+    assert!((2 * STEP..4 * STEP).contains(&longest(&few, "receive")), "{}", longest(&few, "receive"));
     // The same call may take a step of the jobs.
     assert!(longest(&many, "receive") <= longest(&few, "receive") + STEP);
     // A step of the fold searches a manifest with a line for each log.

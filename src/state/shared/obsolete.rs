@@ -46,7 +46,7 @@ impl<'a> Reader<'a> {
         successor: Option<&Contribution<'_>>,
         going: &[EntrySlot],
     ) -> Option<EntrySlot> {
-        let all = || namers.iter().filter_map(|slot| self.held_at(*slot));
+        let all = || namers.iter().filter(|slot| !self.store.is_idle(**slot)).filter_map(|slot| self.held_at(*slot));
         all().find(|held| held.has_stamps())?;
         let stays = |by: &Held<'_>| !namers.contains(&by.slot) && !self.store.is_doomed(by.slot);
         let loses_last_mention = |held: &Held<'_>| {

@@ -350,6 +350,10 @@ impl States {
         if has_ended && !self.reader().is_needed_unset_in(id, draft) {
             return EntryResult::Old;
         }
+        // A datagram has many tombstones, and each may replace an entry that is full of stamps.
+        if let (&[former], true) = (&replaced[..], draft.nature.shared && draft.nature.removed) {
+            self.store.note_if_idle(former);
+        }
         if draft.nature.shared && !Descent::prepare_replacement(self, cx, (log, draft), &replaced) {
             return EntryResult::Early;
         }

@@ -64,6 +64,10 @@ impl Store {
         self.hidden.has_any && self.hidden.has_log(log)
     }
 
+    pub(super) const fn may_hide_any(&self) -> bool {
+        self.hidden.has_any
+    }
+
     #[inline]
     pub fn is_in_hidden_log(&self, slot: EntrySlot) -> bool {
         self.hidden.has_any && self.hidden.has_log(self.get(slot).log())

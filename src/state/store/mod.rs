@@ -151,6 +151,8 @@ pub struct Store {
     /// Finds the first entry of each list of [`siblings`] by the hash of the key.
     first_siblings: Index<EntrySlot>,
     names: Names,
+    /// An entry that is [known to supersede no other](Store::note_if_idle), until the next one is stored.
+    idle_namer: Option<EntrySlot>,
     times: Forest<EntrySlot>,
     /// A sample of all entries in the order of log and version: see [`order`].
     signposts: Tree,
@@ -214,6 +216,7 @@ impl Store {
             key_index: Index::dense(slots),
             first_siblings: Index::dense(slots),
             names: Names::new(limits),
+            idle_namer: None,
             times: Forest::new(slots),
             signposts: Tree::new(order::signposts_for(slots)),
             used_logs: SlotSet::new(logs),

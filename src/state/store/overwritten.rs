@@ -7,7 +7,7 @@
 //! folded log of totals, that happens a few steps after the log was hidden.
 
 use super::siblings::{FEW, OVERWRITTEN, Shape};
-use super::{LogKind, Store};
+use super::{LogKind, Stamp, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::Contribution;
 
@@ -26,9 +26,26 @@ impl Store {
         }
     }
 
+    /// Looks whether all writes that an entry names are gone. Then the steps of its removal need not search for them.
+    pub fn note_if_idle(&mut self, slot: EntrySlot) {
+        // A hidden log may appear without a further entry.
+        if self.may_hide_any() {
+            return;
+        }
+        let (key, value) = self.key_value(slot);
+        let is_held = |named: Stamp| self.contributions_by(named.log(), key).any(|it| named.covers(&self.stamp_of(it)));
+        let is_idle = Contribution::read(value).is_some_and(|namer| !namer.named_stamps().any(is_held));
+        self.idle_namer = is_idle.then_some(slot);
+    }
+
+    /// Whether an entry is [known](Self::note_if_idle) to supersede no other one.
+    pub fn is_idle(&self, slot: EntrySlot) -> bool {
+        self.idle_namer == Some(slot)
+    }
+
     /// Notes that an entry is about to go, or to be hidden.
     pub fn release_targets(&mut self, slot: EntrySlot) {
-        if self.is_namer(slot) {
+        if self.is_namer(slot) && !self.is_idle(slot) {
             let is_free =
                 |store: &Self, target| store.may_move(target, true) && !store.has_lasting_superseder(target, slot);
             self.move_targets(slot, 0, is_free);
