@@ -40,7 +40,7 @@ struct Absence {
 struct Process {
     boot: BootId,
     /// The [hash](hash_of) of the address.
-    addr: u64,
+    addr: u32,
     /// Whether it has begun to join, and has not been a member yet.
     is_joiner: bool,
 }
@@ -72,8 +72,8 @@ impl Absence {
 }
 
 /// Returns a hash of an address. Addresses are only compared here, and the hash takes a quarter of their memory.
-fn hash_of(addr: SocketAddr) -> u64 {
-    shared_hash(RawAddr::new(addr).as_bytes()).as_u64()
+fn hash_of(addr: SocketAddr) -> u32 {
+    shared_hash(RawAddr::new(addr).as_bytes()).as_u64() as u32
 }
 
 /// The absences that the member table does not show.

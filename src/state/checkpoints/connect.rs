@@ -148,7 +148,7 @@ impl States {
     /// again.
     pub(in crate::state) fn evict_for_checkpoint(&mut self, cx: &mut Context, id: LogId) -> bool {
         let (folds, keys) = self.folds_and_keys();
-        let Some(log) = log_to_evict(keys, &folds.changes, cx.me.boot, id, &mut folds.next_evicted) else {
+        let Some(log) = log_to_evict(keys, (&folds.changes, cx.now()), cx.me.boot, id, &mut folds.next_evicted) else {
             return false;
         };
         let evicted = keys.store.log(log).id();

@@ -12,7 +12,7 @@ use crate::members::Members;
 use crate::state::reader::Reader;
 use crate::state::shared::writer_logs::ERA_DELAY;
 use crate::state::store::{Budget, LogKind, Store};
-use crate::types::{Instant, NodeId};
+use crate::types::{Instant, NodeId, Span};
 
 /// A horizon, and the absent member that holds it back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,24 +39,33 @@ impl Horizon {
 /// For each log, the last time at which this node saw it change, or saw its writer replaced by another process.
 ///
 /// That can be long after the write. The ages of the entries stand in for the time before this node was in sync.
+///
+/// A time is in milliseconds, and 0 means none. After 49 days it seems recent again, which only delays the fold of its log.
 #[derive(Debug)]
-pub(super) struct Changes(Box<[Instant]>);
+pub(super) struct Changes(Box<[u32]>);
+
+fn wrapping_ms(at: Instant) -> u32 {
+    at.since(Instant::ZERO).as_millis() as u32
+}
 
 impl Changes {
     pub fn new(limits: &Limits) -> Self {
-        Self(boxed_slice(Store::log_slots(limits), Instant::EARLIEST))
+        Self(boxed_slice(Store::log_slots(limits), 0))
     }
 
     pub const fn memory_bytes(limits: &Limits) -> usize {
-        Store::log_slots(limits) * size_of::<Instant>()
+        Store::log_slots(limits) * size_of::<u32>()
     }
 
     pub fn set(&mut self, log: LogSlot, at: Instant) {
-        self.0[log.index()] = at;
+        self.0[log.index()] = if at == Instant::EARLIEST { 0 } else { wrapping_ms(at).max(1) };
     }
 
-    pub fn last(&self, log: LogSlot) -> Instant {
-        self.0[log.index()]
+    pub fn last(&self, now: Instant, log: LogSlot) -> Instant {
+        match self.0[log.index()] {
+            0 => Instant::EARLIEST,
+            ms => now - Span::millis(wrapping_ms(now).max(1).wrapping_sub(ms).into()),
+        }
     }
 }
 
@@ -85,7 +94,7 @@ impl Logs<'_> {
         let Self { keys: Reader { store, .. }, cx, members, changes } = self;
         let id = store.log(log).id();
         if id.kind() == LogKind::Named {
-            return Some(changes.last(log));
+            return Some(changes.last(cx.now(), log));
         }
         budget.spend(2 * Budget::SEARCH + members.absences.len() as u32 / 16);
         if self.is_running(log) {
@@ -99,6 +108,6 @@ impl Logs<'_> {
             (member.boot == writer.boot).then_some(member.settles_or_down_at)
         });
         let written = store.last_up_to(log, u64::MAX).map(|slot| self.written_at(slot));
-        ended.into_iter().chain(written).chain([changes.last(log)]).max()
+        ended.into_iter().chain(written).chain([changes.last(cx.now(), log)]).max()
     }
 }

@@ -175,7 +175,7 @@ impl Folds {
 
     /// Notes that a writer log has got an entry, or has a higher watermark.
     pub(super) fn note_log(&mut self, cx: &Context, log: LogSlot, id: LogId) {
-        self.note_change(log, id, if cx.life.has_caught_up() { cx.now() } else { self.changes.last(log) });
+        self.note_change(log, id, if cx.life.has_caught_up() { cx.now() } else { self.changes.last(cx.now(), log) });
     }
 
     /// Notes that a log is released.

@@ -12,7 +12,7 @@ use crate::state::reader::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::writer_logs::ERA_MAX;
 use crate::state::store::{Budget, LogId, LogKind, Stop, Store, Tour, sample_logs};
-use crate::types::BootId;
+use crate::types::{BootId, Instant};
 
 /// A fold begins when this much of a limit is used. `docs/keys.md`, `docs/monitoring.md` and `docs/protocol.md` say so.
 const FOLD_AT_PERCENT: u64 = 75;
@@ -237,7 +237,7 @@ impl Check {
 /// The logs of this process, whose boot id is `me`, go last.
 pub(super) fn log_to_evict(
     keys: Reader<'_>,
-    changes: &Changes,
+    (changes, now): (&Changes, Instant),
     me: BootId,
     id: LogId,
     cursor: &mut LogSlot,
@@ -250,7 +250,7 @@ pub(super) fn log_to_evict(
         let covered =
             Some(keys.store.log(log).id()).filter(|other| other.kind().is_of_writer() && other.era() <= id.era());
         let is_own = |id| keys.store.writer_of(id).is_some_and(|writer| writer.boot == me);
-        let rank = covered.map(|id| (is_own(id), has_content(keys, log), changes.last(log), id.era(), log));
+        let rank = covered.map(|id| (is_own(id), has_content(keys, log), changes.last(now, log), id.era(), log));
         best = best.into_iter().chain(rank).min();
     });
     best.map(|(.., log)| log)
