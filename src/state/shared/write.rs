@@ -248,8 +248,12 @@ impl States {
         loop {
             let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
             let has_room = |log| {
-                let len = keys.contribution_in(log, key).map(|held| keys.store.value(held.slot).len());
-                len.is_none_or(|len| len + growth <= value_len_max(cx, key)) && has_tags(keys, log)
+                let fits = |held: Held<'_>| {
+                    // The content begins with the numbers of elements and of removals, in a byte each.
+                    held.content.iter().take(2).all(|count| *count < u8::MAX)
+                        && keys.store.value(held.slot).len() + growth <= value_len_max(cx, key)
+                };
+                keys.contribution_in(log, key).is_none_or(fits) && has_tags(keys, log)
             };
             let log = self.writers.log_with_room(cx, &self.store, has_room);
             if self.write_contribution(cx, members, log, input, None)? {
