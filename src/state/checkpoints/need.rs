@@ -336,7 +336,13 @@ mod tests {
         let [old, _, empty] =
             [(2, 1), (3, 1), (4, 0)].map(|(era, len)| keys.write_log(era, (0..len).map(|key| (key, 1))));
         let evicted = [1, 3, 4].map(|era| {
-            log_to_evict(keys.reader(), &keys.changes, BootId::from_u64(1), checkpoint_of(era), &mut LogSlot::default())
+            log_to_evict(
+                keys.reader(),
+                (&keys.changes, Instant::ZERO),
+                BootId::from_u64(1),
+                checkpoint_of(era),
+                &mut LogSlot::default(),
+            )
         });
         assert_eq!(evicted, [None, Some(old), Some(empty)]);
     }

@@ -379,7 +379,7 @@ fn a_full_member_lacks_a_write_and_differs() {
             "$ export BRUIT_LIMITS_STATE_KEYS=16\n\
              $ bruit agent --name {name} --bind 127.0.0.1:4103 --control full.sock --join 127.0.0.1:4101 &\n\
              $ for nth in $(seq 60); do bruit set k$nth 1 --control $writer.sock >/dev/null; done\n\
-             $ bruit keys --control full.sock | grep -o '^k47'\nk47"
+             $ bruit keys --control full.sock 2>/dev/null | grep -o '^k47'\nk47"
         )
     };
     assert_block("troubleshooting", "views", &[AGENT_A, "$ writer=a", &full("b")], UNCHANGED);
