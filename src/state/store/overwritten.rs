@@ -68,7 +68,9 @@ impl Store {
 
     /// Whether an entry has a value or unsets one, and is or is not in a list of overwritten entries.
     fn may_move(&self, slot: EntrySlot, is_overwritten: bool) -> bool {
-        self.shape_of(slot).is_some_and(|it| it.may_count() && (it.group == OVERWRITTEN) == is_overwritten)
+        // No search by log finds an unset of accounts, so it could not be moved back.
+        let shape = self.shape_of(slot).filter(|it| !it.is_unset_of_accounts());
+        shape.is_some_and(|it| it.may_count() && (it.group == OVERWRITTEN) == is_overwritten)
     }
 
     /// Whether an entry has stamps. Those in a checkpoint are malformed.
