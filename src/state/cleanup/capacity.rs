@@ -39,6 +39,8 @@ pub(in crate::state) struct Forgetting {
     /// The slot at which the next sample begins.
     next_sample: EntrySlot,
     pass: Option<Pass>,
+    /// Counts the samples, so that a page can bound its work.
+    pub samples: u64,
 }
 
 /// One of two passes over the tombstones. The first finds the oldest, and the second forgets.
@@ -96,6 +98,7 @@ impl Forgetting {
             self.next_sample = slot.next();
         }
         keys.store.touch(slots.len() as u64);
+        self.samples += 1;
         let has_more = slots.is_full();
         slots.retain(|slot| !kept.contains(slot) && keys.is_removal(now, members, *slot));
         let age = |slot: &EntrySlot| keys.store.get(*slot).born.age(now);

@@ -22,6 +22,9 @@ use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, Stamp, Store};
 use crate::types::{Class, NodeId, Span};
 use crate::wire::{Checks, Draft, RawSequence, StateEntry, StateHead, StatePage, WholePage};
 
+/// In a crowded store, a page ends after this many searches for room. Its rest is fetched again.
+const SAMPLES_PER_PAGE: u64 = 16;
+
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
 const PLAUSIBLE_AHEAD: u64 = 1 << 40;
@@ -265,7 +268,7 @@ impl States {
     ) -> Option<PageResult> {
         let head = page.head();
         let source = source_of(members, sender);
-        let mut any_new = false;
+        let (mut any_new, last_sample) = (false, self.forgetting.samples + SAMPLES_PER_PAGE);
         let advances = watermark == Watermark::Advances;
         let fills_holes = !advances && self.store.log(log).id().kind() != LogKind::Named;
         debug_assert!(!advances || head.base <= self.store.log(log).complete, "no version before the page is missing");
@@ -274,7 +277,8 @@ impl States {
             if entry.draft.version <= complete && !fills_holes && !reused_versions.contains(&entry.draft.version) {
                 continue;
             }
-            if advances && !self.advance_watermark(cx, members, log, entry.draft.version - 1) {
+            let has_searched_enough = self.forgetting.samples > last_sample && cx.is_member();
+            if has_searched_enough || advances && !self.advance_watermark(cx, members, log, entry.draft.version - 1) {
                 return Some(postpone(self, log));
             }
             match self.apply_entry(cx, members, log, &entry, &source) {
