@@ -47,7 +47,11 @@ fn the_attributes_of_an_owner_take_steps() {
 
 #[test]
 fn former_generations_cost_nothing() {
-    is_bounded("generations", SMALL);
+    // They leave no logs, so no call needs as much as a step.
+    for keys in [SMALL, 10 * SMALL] {
+        let longest = phases("generations", keys).into_iter().map(|(_, longest, _)| longest).max().unwrap_or(0);
+        assert!((1..STEP).contains(&longest), "a call touches {longest} entries");
+    }
 }
 
 #[test]
