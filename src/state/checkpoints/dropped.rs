@@ -12,8 +12,8 @@ use crate::state::installed::replaces;
 use crate::state::manifest::{Checkpoint, Line};
 use crate::state::reader::Reader;
 use crate::state::shared::values::{Held, is_set};
-use crate::state::store::{FEW, Log, LogId, LogKind, Stamp, Store};
-use crate::types::{BootId, Instant, NodeId};
+use crate::state::store::{FEW, Log, LogId, LogKind, Shape, Stamp, Store};
+use crate::types::{BootId, Instant, MergeRule, NodeId};
 
 /// The room for the keys that wait to be reported, in bytes for each key of `limits.state_keys`.
 const BYTES_PER_KEY: usize = 32;
@@ -155,7 +155,7 @@ impl Dropped {
         counters.state_writes_dropped += 1;
     }
 
-    /// Tells the program that the write in a slot is lost, unless another one has overwritten it anyway. That does
+    /// Tells the program that the write in a slot is lost, unless another one has overwritten it anyway, or is later under the rule `Latest`. That does
     /// not count if `is_lost` says that the other one goes too.
     pub(in crate::state) fn report_unless_overwritten(
         &mut self,
@@ -166,8 +166,14 @@ impl Dropped {
     ) {
         let entry = keys.store.get(slot);
         let is_replaced = |held: &Held<'_>| keys.superseders_of(held).take(FEW).any(|other| !is_lost(other.stamp));
+        let is_beaten = |held: &Held<'_>| {
+            let is_later = |other: Held<'_>| (other.head.clock, other.stamp) > (held.head.clock, held.stamp);
+            let mut timed = keys.each_counting(keys.store.key(slot), Shape::has_clock).take(FEW);
+            held.head.rule == MergeRule::Latest && timed.any(|other| is_later(other) && !is_lost(other.stamp))
+        };
         // The removals in a set count even after an unset.
-        let is_overwritten = keys.decoded(slot).is_some_and(|held| !is_set(&held) && is_replaced(&held));
+        let is_overwritten =
+            keys.decoded(slot).is_some_and(|held| !is_set(&held) && (is_replaced(&held) || is_beaten(&held)));
         if entry.is_shared() && !entry.is_tombstone() && !keys.store.is_held_back(slot) && !is_overwritten {
             self.report(counters, keys, slot);
         }
