@@ -6,12 +6,14 @@
 
 use arrayvec::ArrayVec;
 
+use crate::bounded::MemberSlot;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::chains::{Descent, GOING_MAX, add_earlier_generations};
 use crate::state::chores::Chore;
 use crate::state::encoding::Contribution;
+use crate::state::repair::missing_versions::Gaps;
 use crate::state::store::{Aside, Born, EntryStage, FEW, Full, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
@@ -23,6 +25,19 @@ const SENDS_OF_OLD_ENTRIES: u32 = 2;
 /// The slots of the entries that a new entry replaces. An attribute has at most one. A contribution
 /// to a shared key can replace several contributions from earlier generations of its writer.
 pub(in crate::state) type Replaced = ArrayVec<EntrySlot, GOING_MAX>;
+
+/// Asks for the versions that an unset names and this node lacks. They may have left no entry, so that no comparison finds
+/// the gap, and the unset would wait for them for good.
+fn fetch_unseen_targets(store: &Store, gaps: &mut Gaps, unset: EntrySlot) {
+    for named in Contribution::read(store.value(unset)).iter().flat_map(Contribution::named_stamps) {
+        let Some(log) = store.find_log(named.owner, named.life) else { continue };
+        let (id, complete) = ((named.owner, named.life), store.log(log).complete);
+        if complete < named.version && named.log().kind().is_of_writer() && gaps.find(id.0, id.1).is_none() {
+            let _or_next_comparison = gaps.add_missing(id, (complete, named.version), MemberSlot::NONE);
+            return;
+        }
+    }
+}
 
 impl States {
     /// Handles an entry that was just stored: queues it for gossip and the eager push, settles it or schedules that,
@@ -222,7 +237,7 @@ impl States {
     pub(in crate::state) fn drop_omitted(&mut self, cx: &mut Context, slot: EntrySlot) {
         let is_needed = self.reader().is_needed_unset_in(self.store.stamp_of(slot).log(), &self.store.draft(slot));
         if is_needed && cx.life.refused_at.is_none() {
-            return;
+            return fetch_unseen_targets(&self.store, &mut self.gaps, slot);
         }
         if !Descent::drop_targets_for_page(self, cx, &[slot], None) {
             let entry = self.store.get_mut(slot);
