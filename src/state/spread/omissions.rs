@@ -5,8 +5,12 @@ use arrayvec::ArrayVec;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::state::States;
+use crate::state::chores::Chore;
 use crate::state::store::{HEADER_KEY, LogKind, MAYBE_REMOVED, SENDS_DONE, Store};
 use crate::wire::{StateHead, WholePage};
+
+/// A page drops this many of the entries that it omits. A job drops the others.
+const DROPS_AT_ONCE: u32 = 12;
 
 /// The maximum number of entries that one page removes, besides one for each entry that it has.
 const OMITTED_MAX: usize = 64;
@@ -25,7 +29,7 @@ pub(super) fn apply_removals(
     reused_versions: &mut ReusedVersions,
 ) {
     let head = page.head();
-    let gaps = states.gaps.find(head.owner, head.life);
+    let (gaps, mut drops_left) = (states.gaps.find(head.owner, head.life), DROPS_AT_ONCE);
     let mut drafts = page.entries().map(|entry| entry.draft).peekable();
     let mut next = states.store.first_after(log, head.base);
     while let Some(slot) = next.filter(|slot| states.store.get(*slot).version() <= head.upto) {
@@ -41,7 +45,12 @@ pub(super) fn apply_removals(
             if let Some(index) = gaps {
                 states.store.get_mut(slot).sends = MAYBE_REMOVED;
                 states.gaps.get_mut(index).has_maybe_removed = true;
+            } else if drops_left == 0 {
+                states.store.get_mut(slot).sends = MAYBE_REMOVED;
+                states.chores.add(log, Chore::DropOmitted, entry.version() - 1);
+                states.jobs.wake(cx);
             } else {
+                drops_left -= 1;
                 states.drop_omitted(cx, slot);
             }
         }
