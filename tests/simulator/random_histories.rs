@@ -128,7 +128,7 @@ fn explained(report: &Report) -> String {
 fn random_histories_break_no_rule() {
     // Only seeds above 1,000 have long values, and replacements of all processes.
     let [mut report, later] =
-        [1..501, 1_001..1_201].map(|seeds| run(&Setup { seeds, size: Size { nodes: 8, acts: 20 } }, &|_, _| ()));
+        [1..538, 1_001..1_201].map(|seeds| run(&Setup { seeds, size: Size { nodes: 8, acts: 20 } }, &|_, _| ()));
     assert!(report.failures.is_empty() && later.failures.is_empty(), "{}{}", explained(&report), explained(&later));
     report.coverage.add(&later.coverage);
     let acts = Act::NAMES.iter().chain(Step::NAMES).map(|name| ("act", *name));
