@@ -1,4 +1,4 @@
-//! What one member holds, and how it reads, writes and cleans.
+//! The store of one member, and how it reads, writes and cleans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -7,14 +7,14 @@ use crate::fold::{Checkpoint, Total};
 use crate::log::{Account, Amount, Entry, Key, Log, LogId, Mark, Part, Share, Target, Tick, Version};
 use crate::rule::{Rule, Rules};
 
-/// What all members have in common.
+/// The data that all members have in common.
 pub struct Context {
     pub rules: Rules,
     pub now: Tick,
     pub reports: Reports,
 }
 
-/// What any member has reported. The engine names only a key, but here a report excuses only the writes that caused it.
+/// The reports of all members. The engine names only a key, but here a report excuses only the writes that caused it.
 #[derive(Default, PartialEq, Eq)]
 pub struct Reports {
     pub additions: u64,
@@ -32,7 +32,7 @@ pub struct Unset<'a> {
     pub parts: Vec<&'a Part>,
 }
 
-/// What has ever reached a member. Only the verdict looks at this.
+/// All that has ever reached a member. Only the verdict looks at this.
 #[derive(Clone, Default)]
 pub struct Seen {
     pub added: u64,

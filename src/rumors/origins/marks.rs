@@ -24,7 +24,7 @@ const LOOKS_MAX: u32 = 256;
 /// An origin: the id of its node, and the lower half of its boot id.
 pub type Instance = (NodeId, u32);
 
-/// What a mark is good for.
+/// The use of a mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// The origin is up. The mark counts in the fingerprint.

@@ -24,7 +24,7 @@ use crate::types::{Class, MergeRule, NodeId, Phase, Refusal, Span};
 /// The number of bits of a clock that count the writes within one second.
 const COUNTER_BITS: u32 = 10;
 
-/// What a write to a durable attribute says.
+/// The content of a write to a durable attribute.
 #[derive(Clone, Copy)]
 enum Content<'a> {
     Value(&'a [u8]),
