@@ -56,14 +56,15 @@ pub fn table_of(limits: &Limits, members: u32) -> Table {
 }
 
 /// Returns the context and the members of a node that knows no other.
-pub fn lone_node(limits: &Limits) -> (Context, Members) {
-    alone_with(Params::new(&Config::default(), limits).expect("valid"))
+pub fn lone_node(limits: &Limits, now: Instant) -> (Context, Members) {
+    alone_with(Params::new(&Config::default(), limits).expect("valid"), now)
 }
 
-fn alone_with(params: Params) -> (Context, Members) {
+fn alone_with(params: Params, now: Instant) -> (Context, Members) {
     let me = Me { id: NodeId::from_name("n"), ..*Fixture::new(Phase::Joined, 0).cx.me };
     let identity = Identity { name: me.name, cluster: "", addr: addr(0), boot: me.boot, zone: "", tags: &[] };
-    let (mut cx, _, phase) = Context::new(Arc::new(params), me, Rng::from_seed(1), (1, 2));
+    let (mut cx, access, phase) = Context::new(Arc::new(params), me, Rng::from_seed(1), (1, 2));
+    cx.set_now(&access, now);
     let mut members = Members::new(&cx, phase, 0, (1, 2));
     members.add_self(&mut cx, &identity).expect("valid");
     members.set_phase(&mut cx, Phase::Joined);
@@ -84,7 +85,7 @@ impl Crowd {
     pub fn new(change: impl Fn(u32, &mut Profile<'static>)) -> Self {
         let limits = Limits { suspects: Self::LEN, ..Limits::for_members(Self::LEN + 1) };
         let params = Params::new(&Config::default(), &limits).and_then(|it| it.with_fast_suspicion(Default::default()));
-        let (mut cx, mut members) = alone_with(params.expect("valid"));
+        let (mut cx, mut members) = alone_with(params.expect("valid"), Instant::ZERO);
         for n in 1..=Self::LEN {
             let name = format!("n{n}");
             let mut profile = profile(n, NodeId::from_name(&name));

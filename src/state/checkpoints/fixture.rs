@@ -20,6 +20,9 @@ use crate::state::store::{Born, Budget, LogId, LogKind, Store};
 use crate::types::{Class, Instant, MergeRule, Span};
 use crate::wire::{Draft, Nature};
 
+/// The present time. All entries were written a second earlier.
+pub(super) const NOW: Instant = Instant::from_nanos(1_000_000_000);
+
 pub(super) fn checkpoint_of(era: u32) -> LogId {
     LogId::of_checkpoint(era, 2, 0)
 }
@@ -43,7 +46,7 @@ impl Keys {
     pub fn new(state_keys: u32) -> Self {
         let limits = Limits { state_keys, ..Limits::default() };
         let estimates = Estimates::new(Store::entry_slots(&limits), Instant::ZERO);
-        let (cx, members) = lone_node(&limits);
+        let (cx, members) = lone_node(&limits, NOW);
         let (store, installed, changes) = (Store::new(&limits), Installed::new(&limits), Changes::new(&limits));
         Self { limits, store, installed, changes, estimates, cx, members }
     }

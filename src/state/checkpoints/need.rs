@@ -280,8 +280,7 @@ fn is_filling(store: &Store, limits: &Limits) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::checkpoints::fixture::{Keys, checkpoint_of, finish};
-    use crate::types::{Instant, Span};
+    use crate::state::checkpoints::fixture::{Keys, NOW, checkpoint_of, finish};
 
     fn fold_of(era: u32) -> Outcome {
         Outcome::Fold(Reach { logs: era, checkpoint: None })
@@ -323,7 +322,7 @@ mod tests {
             (1, true, 0, fold_of(4), "any gain counts after a refusal"),
         ] {
             let mut keys = four_writers(counters);
-            (4 - young..4).for_each(|nth| keys.changes.set(LogSlot::new(nth), Instant::ZERO + Span::secs(1)));
+            (4 - young..4).for_each(|nth| keys.changes.set(LogSlot::new(nth), NOW));
             let (horizon, marks) = (Horizon { at: Instant::ZERO, absent: None }, &mut FoldMarks::new(&keys.limits));
             let mut check = Check::new(horizon, None, has_refused, marks);
             assert_eq!(finish(|budget| check.step(keys.logs(), marks, budget)), outcome, "{reason}");
