@@ -100,10 +100,11 @@ impl Checkpoint {
         }
     }
 
-    /// Returns whether the total may still contain additions that the unset has named.
-    pub fn is_late(&self, rules: Rules, unset: &Unset) -> bool {
-        let is_settled = self.has_applied(unset.log, unset.parts[0]) || self.is_cancelled(rules, unset);
-        !is_settled && !self.void_targets(unset).is_empty() && self.totals[unset.parts[0].key].checksum != 0
+    /// Returns whether the total may contain additions that the unset has named.
+    pub fn is_late(&self, unset: &Unset) -> bool {
+        !self.has_applied(unset.log, unset.parts[0])
+            && !self.void_targets(unset).is_empty()
+            && self.totals[unset.parts[0].key].checksum != 0
     }
 
     /// Reports what a member's copy of a void log has beyond the manifest.

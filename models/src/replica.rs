@@ -170,13 +170,16 @@ impl Replica {
     pub fn clean(&mut self, cx: &mut Context) {
         self.seen.inserted.extend(self.elements());
         let mut removed = 0;
-        for unset in self.unsets() {
-            let Part { versions, removes, .. } = unset.parts[0];
+        let unsets = self.unsets();
+        for unset in &unsets {
+            let Part { key, versions, removes, .. } = unset.parts[0];
             if unset.parts.len() == versions.clone().count() {
                 removed |= removes;
             }
             let has_all = self.logs[&unset.log].version >= *versions.end() || !cx.rules.has(Rule::LateOnlyWithAllParts);
-            if has_all && self.checkpoint.is_late(cx.rules, &unset) && cx.rules.has(Rule::TellLateUnsets) {
+            let cancels = |any: &Unset| any.parts[0].key == *key && self.checkpoint.is_cancelled(cx.rules, any);
+            let is_late = has_all && self.checkpoint.is_late(unset) && !unsets.iter().any(cancels);
+            if is_late && cx.rules.has(Rule::TellLateUnsets) {
                 cx.reports.additions |= removes;
             }
         }
