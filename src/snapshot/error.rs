@@ -43,9 +43,6 @@ pub enum RestoreError {
         /// The value with which the snapshot was written.
         needed: u32,
     },
-    /// The snapshot has format 1, and its store was so far beyond `limits.state_bytes` that its durable attributes do not fit
-    /// in their present form, which is longer.
-    NoRoomToConvert,
     /// The tags that were set while running do not fit beside the configured ones.
     Tags(TagsError),
 }
@@ -77,10 +74,6 @@ impl fmt::Display for RestoreError {
                 f,
                 "the stored keys do not fit, because {setting} is {ours} and was {needed} when they were stored; raise \
                  it again, and remove keys before lowering it"
-            ),
-            Self::NoRoomToConvert => f.write_str(
-                "the stored keys take nearly three times limits.state_bytes, and durable attributes need more room in \
-                 this version; raise that limit",
             ),
             Self::Tags(error) => write!(f, "the tags that were set while running cannot be restored: {error}"),
         }

@@ -141,7 +141,7 @@ fn keys_that_do_not_fit_lowered_limits_are_refused() {
     let bytes = snapshot(&mut node, START);
     let lowered = [
         (Limits { state_keys: 100, ..limits.clone() }, Some("limits.state_keys")),
-        (Limits { state_bytes: 130_000, ..limits.clone() }, Some("limits.state_bytes")),
+        (Limits { state_bytes: 130_000, state_keys: 1_000, ..limits.clone() }, Some("limits.state_bytes")),
         (Limits { state_value: 100, ..limits.clone() }, Some("limits.state_value")),
         (Limits { state_keys: 1_500, ..limits.clone() }, None),
     ];

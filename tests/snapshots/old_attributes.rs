@@ -115,3 +115,13 @@ fn an_overfull_store_opens_whole() {
     start(&mut net, 0, &[(1, keys.len() as u64, &entries)]);
     assert!(keys.iter().all(|key| attribute(net.node(0), START, "n2", key).is_some()));
 }
+
+#[test]
+fn a_store_without_a_free_byte_opens_whole() {
+    let limits = Limits { state_keys: 64, state_bytes: 8_192, ..Limits::for_members(4) };
+    let mut net = Net::new([Setup::of(0).with_limits(&limits)]).started();
+    let (keys, value): (Vec<_>, _) = ((0..192).map(|nth| format!("{nth:08}")).collect(), "v".repeat(120));
+    let all: Vec<Entry<'_>> = (1..).zip(&keys).map(|(version, key)| (version, &key[..], Some(&value[..]))).collect();
+    start(&mut net, 0, &[(1, 192, &all)]);
+    assert!(keys.iter().all(|key| attribute(net.node(0), START, "n2", key).is_some()));
+}

@@ -103,9 +103,8 @@ impl Node {
         self.states.begin_restore(&mut self.cx);
         // Even if the clock has gone back, the time between a page and the last addition has passed.
         let wall_ms = wall_ms.max(frame.wall_ms);
-        let restored = self
-            .restore_records(&frame, wall_ms, snapshot, converted.is_some())
-            .and_then(|()| self.add_downtime(wall_ms, snapshot));
+        let restored =
+            self.restore_records(&frame, wall_ms, snapshot).and_then(|()| self.add_downtime(wall_ms, snapshot));
         self.hide_expired();
         self.states.end_restore(&mut self.cx);
         self.members.set_phase(&mut self.cx, Phase::Idle);
@@ -171,13 +170,7 @@ impl Node {
     }
 
     /// Applies the members and the replicated state, as they were when the snapshot was written.
-    fn restore_records(
-        &mut self,
-        frame: &Frame<'_>,
-        wall_ms: u64,
-        snapshot: &[u8],
-        is_converted: bool,
-    ) -> Result<(), RestoreError> {
+    fn restore_records(&mut self, frame: &Frame<'_>, wall_ms: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
         format::read(snapshot, |record| {
             match record.kind {
                 Kind::Member => {
@@ -197,11 +190,7 @@ impl Node {
                 Kind::Page => match self.states.restore_page(&mut self.cx, &self.members, &page_of(&record)?) {
                     Ok(()) => {}
                     Err(PageFault::Damaged) => return Err(record.malformed()),
-                    Err(fault) => {
-                        let has_grown = is_converted && fault == PageFault::NoBytes;
-                        let otherwise = if has_grown { RestoreError::NoRoomToConvert } else { record.malformed() };
-                        return Err(self.too_large(&frame.begin, fault).unwrap_or(otherwise));
-                    }
+                    Err(fault) => return Err(self.too_large(&frame.begin, fault).unwrap_or(record.malformed())),
                 },
                 Kind::Log => self.states.restore_log(&record.fields()?),
                 Kind::Removal => self.states.restore_removal(&mut self.cx, &record.fields()?),

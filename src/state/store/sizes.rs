@@ -27,14 +27,17 @@ pub(super) const fn entry_slots(limits: &Limits) -> usize {
     entries_max(limits) + 1
 }
 
+/// The most bytes that the [conversion](crate::state::disk::format_1) of an old data folder adds for each slot: the header of a log.
+const GROWTH_BY_CONVERSION: usize = 27;
+
 /// Returns the maximum number of bytes that all keys and values may have together.
 const fn bytes_max(limits: &Limits) -> usize {
-    CAPACITY_FACTOR * limits.state_bytes as usize
+    CAPACITY_FACTOR * (limits.state_bytes as usize + GROWTH_BY_CONVERSION * limits.state_keys as usize)
 }
 
 /// Other members may be configured to write longer entries than this node. The store accepts such an entry only if its
-/// length is at most the size of the store divided by this number.
-const LONG_ENTRY_PART: usize = 96;
+/// length is at most `limits.state_bytes` divided by this number.
+const LONG_ENTRY_PART: usize = 32;
 
 /// The most bytes of an entry that do not count against `limits.state_value`.
 const BESIDES_VALUE: usize = STORED_KEY_MAX + DURABLE_VALUE_EXTRA;
@@ -84,7 +87,7 @@ impl Store {
     /// write longer entries than this node. The store accepts these unless they take a large part of its room.
     #[must_use]
     pub const fn entry_len_max(limits: &Limits) -> usize {
-        let part = bytes_max(limits) / LONG_ENTRY_PART;
+        let part = limits.state_bytes as usize / LONG_ENTRY_PART;
         let others = if part < MAX_MAX_DATAGRAM { part } else { MAX_MAX_DATAGRAM };
         let own = limits.state_value as usize;
         BESIDES_VALUE + if own > others { own } else { others }
