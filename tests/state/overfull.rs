@@ -1,8 +1,11 @@
 //! Tests stores that have no room for the entries of other members: they say so, and unsets empty them.
 
+use std::time::Duration;
+
 use bruit::sim::{Bounds, Death, HostId};
 use bruit::{Config, Limits, Profile, Refusal, SharedOp, SharedWrite, Span};
 
+use super::folds::add_and_restart;
 use super::shared::{all_see, op, seen, set};
 use super::support::{Cluster, converged};
 use crate::common::clusters::{formed, numbered, short_link};
@@ -128,4 +131,36 @@ fn a_member_that_has_missed_the_unsets_finds_them_behind_a_refused_entry() {
         keys_of(0).for_each(|key| world.write_shared(hosts[0], op(&key, SharedOp::Unset)).expect("it has room"));
         check_empty(&mut world, &hosts);
     }
+}
+
+#[test]
+fn a_total_that_returns_with_a_checkpoint_after_a_long_partition_is_reported() {
+    let config = Config { down_retention: Duration::from_secs(60), ..Config::new(Profile::Lan) };
+    let limits = Limits { rumors: 64, rumor_bytes: 32 << 10, state_keys: 32, ..Limits::for_members(64) };
+    let (mut world, hosts) = formed(6, Bounds::default(), short_link(0), &numbered(10, params_with(&config, &limits)));
+    let (majority, minority) = hosts.split_at(6);
+    add_and_restart(&mut world, majority[1], majority[0], 1);
+    world.run_for(Span::secs(5));
+    let sides: Vec<_> = minority.chunks(1).chain([majority]).collect();
+    world.network.partition(&sides);
+    for (side, host) in minority.iter().enumerate() {
+        keys_of(side).take(28).for_each(|key| world.write_shared(*host, set(&key, "v")).expect("there is room"));
+    }
+    world.network.partition(&[minority, majority]);
+    world.run_until(Span::secs(120), |world| ready_count(world, minority) == 0).expect("the stores overflow");
+    world.write_shared(minority[0], op("n", SharedOp::Unset)).expect("an unset has room");
+    world.run_for(Span::secs(5));
+    for (side, host) in minority.iter().enumerate() {
+        keys_of(side)
+            .take(28)
+            .for_each(|key| world.write_shared(*host, op(&key, SharedOp::Unset)).expect("it has room"));
+    }
+    world.run_for(Span::secs(200));
+    add_and_restart(&mut world, majority[1], majority[0], 14);
+    world.run_for(Span::secs(30));
+    world.network.heal();
+    world.run_until(Span::secs(300), |world| converged(world, &hosts)).expect("they agree");
+    world.run_for(Span::secs(30));
+    all_see(&world, &hosts, "n", "15");
+    assert!(world.notices(minority[0]).any(|(_, notice)| notice.name() == "more_writes_dropped"));
 }

@@ -5,6 +5,7 @@
 
 use crate::bounded::EntrySlot;
 use crate::config::Limits;
+use crate::context::Context;
 use crate::events::{Key, Notice};
 use crate::measure::Counters;
 use crate::state::encoding::DurableKey;
@@ -35,6 +36,8 @@ pub(crate) struct Dropped {
     /// Whether this process has started from a snapshot, or has ever been a member. It may then hold writes that no
     /// member has. That is so even after a handover, since the other member may have been cut off too.
     pub has_past: bool,
+    /// The first time since the last checkpoint at which a full store has dropped the unset total of a writer that had ended.
+    pub first_total_dropped_at: Option<Instant>,
 }
 
 /// The bytes of records, and the number of unnamed reports, that one reader has got.
@@ -99,6 +102,7 @@ impl Dropped {
             unnamed: 0,
             rival: None,
             has_past: false,
+            first_total_dropped_at: None,
         }
     }
 
@@ -185,6 +189,16 @@ impl Dropped {
         if log.id().kind() == LogKind::Totals && folded > 0 && log.floor > folded {
             self.unnamed += 1;
             counters.state_writes_dropped += 1;
+        }
+    }
+
+    /// Reports the totals that a full store has dropped, if their unsets may be forgotten by now, and the new checkpoint may
+    /// have been made without them.
+    pub(super) fn report_dropped_totals(&mut self, cx: &mut Context, was_cut_off: bool) {
+        let age = self.first_total_dropped_at.take().map(|at| cx.now().since(at));
+        if was_cut_off && age.is_some_and(|age| age * 2 >= cx.params.down_retention) {
+            self.unnamed += 1;
+            cx.counters.state_writes_dropped += 1;
         }
     }
 

@@ -239,7 +239,7 @@ impl States {
     }
 
     /// Makes the checkpoint count in place of all that is doomed.
-    fn switch_to(&mut self, cx: &Context, install: &mut Install) {
+    fn switch_to(&mut self, cx: &mut Context, install: &mut Install) {
         let (new, former) = (install.new, self.installed.id());
         let has_dropped_early = core::mem::take(&mut self.garbage.has_dropped_early);
         let has_same_input = self.folds.has_confirmed(new.id) && new.seal.parent == former;
@@ -248,6 +248,8 @@ impl States {
         if let (Some(former), true) = (former, install.is_rival) {
             self.folds.dropped.note_rival(cx.now(), former);
         }
+        let was_cut_off = cx.life.stranding.was_in_minority(cx.now(), cx.params.down_retention);
+        self.folds.dropped.report_dropped_totals(cx, was_cut_off && !has_same_input);
         self.installed.set(new);
         self.store.note_installed(new.log);
         self.store.hide_doomed();

@@ -163,6 +163,7 @@ impl FullStore<'_> {
             return false;
         };
         let (slot, is_own) = (held.slot, self.states.writers.is_writable(&self.states.store, log));
+        let is_total = log.kind() == LogKind::Totals && !held.head.absent;
         let has_ended = || keys.writer_slot(&self.members.table, self.states.store.get(slot).log()).is_none();
         let may_go = match log.kind() {
             LogKind::Checkpoint => false,
@@ -175,6 +176,9 @@ impl FullStore<'_> {
         }
         if is_own {
             return self.states.cleaner(self.cx, self.members).rewrite_own(slot, (key, None));
+        }
+        if is_total {
+            self.states.folds.dropped.first_total_dropped_at.get_or_insert(self.cx.now());
         }
         self.states.emit_changed(self.cx, slot, true);
         self.states.drop_obsolete(self.cx, slot);
