@@ -18,6 +18,9 @@ use crate::wire::{Held, Hello, SeedStatus};
 /// A node ends if another cluster has had it as a seed for this long, and has not shown that it knows this node.
 const GREETED_FOR: Span = Span::secs(10);
 
+/// For this time after its start, a node waits for a seed that knows it. Another one may be new, and still alone.
+const KNOWN_SEED_WITHIN: Span = Span::secs(2);
+
 /// The origin of the keys that a node has restored.
 #[derive(Clone, Debug)]
 pub(super) struct Origin {
@@ -112,7 +115,7 @@ impl Node {
         Found { acquaintance, has_import }
     }
 
-    /// Takes the cookie of a member. Returns `false` if that is of another cluster, and this node has ended.
+    /// Takes the cookie of a member. Returns `false` if that may be of another cluster, and this node waits or has ended.
     pub(in crate::node) fn accept_cookie(&mut self, sender: &Sender, held: Option<Held>, has_import: bool) -> bool {
         if self.origin().is_none() {
             return true;
@@ -120,6 +123,10 @@ impl Node {
         let (found, is_walking) = (self.found_at(sender, held, has_import), self.members.join.walk().is_some());
         if self.cx.phase() == Phase::Joined && self.is_other_cluster(found) {
             self.end_in_other_cluster(sender.addr);
+            return false;
+        }
+        let has_other_seed = self.members.join.targets.iter().any(|target| target.addr != sender.addr);
+        if has_other_seed && !is_walking && self.cx.uptime() < KNOWN_SEED_WITHIN && self.is_other_cluster(found) {
             return false;
         }
         if let Some(origin) = self.origin_mut().filter(|_| !is_walking) {
