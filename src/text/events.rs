@@ -82,6 +82,7 @@ impl Notice {
             | Self::NotPinned { .. }
             | Self::LongRounds { .. }
             | Self::RumorsRefused { .. }
+            | Self::MoreRumorsLost
             | Self::NoticesLost { .. }
             | Self::StateIncomplete { .. }
             | Self::FoldWaits { .. }
@@ -399,6 +400,10 @@ impl fmt::Display for Notice {
                 f,
                 "{count} queued rumors were not published, because this node was no member or had no room for them; \
                  publish more slowly, or raise the limits for rumors"
+            ),
+            Self::MoreRumorsLost => f.write_str(
+                "this node was away while hundreds of publishers ended, so it may have lost more rumors than it has \
+                 named; fetch anew what they announce",
             ),
             Self::NoticesLost { count } => write!(f, "{count} notices were lost; read them sooner"),
             Self::NotPinned { event_loop, os_error: Some(code) } => write!(

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use bruit::sim::{Bounds, Build, Death, HostId, Spec, World};
-use bruit::{Class, Config, Order, Span};
+use bruit::{Class, Config, Notice, Order, Span};
 
 use super::publishers::{outcome, run_job, three_of};
 use super::support::{Cluster, Receipts, publish, subscribers};
@@ -139,4 +139,25 @@ fn many_ends_arrive_at_once_and_old_ones_make_room() {
     assert_eq!(outcome(&world, hosts[0]), (300, 200));
     world.run_for(Span::secs(120));
     assert_eq!(world.observer.lost.len(), 200, "none is reported twice");
+    assert_eq!(told_of_more(&world, &hosts), [0; 3]);
+}
+
+fn told_of_more(world: &Cluster, hosts: &[HostId]) -> Vec<usize> {
+    let count = |host: &HostId| world.notices(*host).filter(|(_, notice)| *notice == Notice::MoreRumorsLost).count();
+    hosts.iter().map(count).collect()
+}
+
+#[test]
+fn a_member_is_told_if_it_has_missed_more_ends_than_the_others_remember() {
+    let config = Config { rumor_retention: Duration::from_secs(5), ..Config::default() };
+    let (mut world, hosts) = three_of(512, &config, &small_limits(16));
+    world.network.partition(&[&hosts[..1]]);
+    for nth in 0..500 {
+        run_job(&mut world, &Spec::new(&format!("job{nth}"), params_with(&config, &small_limits(16))), hosts[1]);
+    }
+    world.run_for(Span::secs(20));
+    world.network.heal();
+    world.run_for(Span::secs(120));
+    assert!((256..500).contains(&outcome(&world, hosts[0]).1), "the oldest are forgotten");
+    assert_eq!(told_of_more(&world, &hosts), [1, 0, 0]);
 }

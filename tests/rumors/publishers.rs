@@ -17,7 +17,7 @@ pub fn outcome(world: &Cluster, host: HostId) -> (usize, u64) {
 
 /// Returns a cluster with room for `hosts` hosts, of which three run and subscribe.
 pub fn three_of(hosts: u32, config: &Config, limits: &Limits) -> (Cluster, Vec<HostId>) {
-    let bounds = Bounds { hosts, events: 0, ..Bounds::default() };
+    let bounds = Bounds { hosts, events: 64, ..Bounds::default() };
     let (mut world, hosts): (Cluster, _) = formed(1, bounds, short_link(0), &numbered(3, params_with(config, limits)));
     hosts.iter().for_each(|host| world.subscribe(*host, None, Order::Arrival).expect("room"));
     (world, hosts)

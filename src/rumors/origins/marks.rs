@@ -13,7 +13,7 @@ use crate::members::Members;
 use crate::types::{Instant, NodeId, RumorId};
 
 /// The number of ends that fit even if every member needs a mark.
-const ENDS_MIN: usize = 256;
+pub const ENDS_MIN: usize = 256;
 /// The most marks for each slot in the table of origins, so that a cluster with few publishers need not pay for all.
 const PER_ORIGIN_MAX: u32 = 256;
 /// An end keeps its place for the retention time divided by this number, because a paused member can still send a rumor.

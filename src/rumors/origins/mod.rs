@@ -15,7 +15,7 @@ mod window;
 pub(crate) use fresh::FreshOrigins;
 pub(crate) use liveness::is_instance_up;
 pub(crate) use loss_reports::LossReports;
-pub(crate) use marks::{Instance, Mark, Marks, Standing, settled_sum};
+pub(crate) use marks::{ENDS_MIN, Instance, Mark, Marks, Standing, settled_sum};
 pub(crate) use requests::{Cause, RumorRequests, Waits};
 pub(crate) use step::Step;
 pub(crate) use stream_links::LINKS_MAX;

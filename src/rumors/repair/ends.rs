@@ -117,6 +117,7 @@ impl Rumors {
                 if is_kept {
                     emit_lost(&mut cx.events, &mut cx.counters, (id, boot), from, sequence);
                 }
+                self.end_rounds.note_lost(cx, is_kept);
                 return is_kept;
             }
             if from <= highest {

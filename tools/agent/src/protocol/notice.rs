@@ -77,7 +77,7 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
         }
         Notice::StoreRecovered { failures } => vec![("failures", (*failures).into())],
         Notice::FileDamaged { file } => vec![("file", (*file).into())],
-        Notice::MemoryDamaged => Vec::new(),
+        Notice::MoreRumorsLost | Notice::MemoryDamaged => Vec::new(),
         Notice::WriteDropped { key, writer } => {
             let (key, hex) = spelling::said(key.as_bytes());
             let fields = [("key", key.into()), ("writer_id", writer.map(|id| id.to_string()).into())];
