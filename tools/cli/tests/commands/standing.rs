@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::{Agent, TIMEOUT, bruit, file_in, scratch};
+use crate::support::{Agent, TIMEOUT, bruit, file_in, scratch, until};
 
 #[test]
 fn minorities_know_their_standing() {
@@ -79,13 +79,16 @@ fn a_wait_for_a_standing_says_that_voters_are_missing() {
 
 #[test]
 fn spare_voters_confirm_nothing_in_a_minority() {
-    let (dir, voters) = (scratch("standing-spare"), ["--voters", "2"]);
+    let (dir, voters) = (scratch("standing-spare"), ["--voters", "2", "--fence-ttl", "2s"]);
     let a = Agent::start_with(&dir, "a", &[], &voters);
     let b = Agent::start_with(&dir, "b", &[&a.addr], &voters);
     b.wait(&["--members", "2"]);
     let spares = ["c", "d"].map(|name| Agent::start_with(&dir, name, &[&a.addr], &voters));
     spares.iter().for_each(|spare| spare.wait(&["--members", "4"]));
     let (lost, c) = ([a, b], &spares[0]);
+    // The first seats may go to any three voters, of which the spares would be a majority.
+    c.wait(&["--fence"]);
+    until("all have seats", || c.ask(&["info", "--json"]).json()["voters"]["known"] == 4);
     assert_eq!(c.ask(&["set", "color", "blue", "--wait", "100%", "--timeout", "30s"]).code, 0, "the agent is ready");
     Agent::signal_all(&lost, "KILL");
     c.wait(&["--members", "2", "--state", "dead", "--standing", "minority"]);
