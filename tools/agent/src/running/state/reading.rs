@@ -179,7 +179,15 @@ pub fn keys<'a>(replica: &'a Replica, asked: &asked::Keys) -> Result<Listing<'a>
 
 /// Returns the shared keys that are in conflict.
 pub fn conflicts(replica: &Replica) -> Result<Listing<'_>, Failure> {
-    Ok(Listing { is_of_conflicts: true, ..Listing::new(replica, &[], |value| value.shared)? })
+    let all = Listing::new(replica, &[], |value| value.shared)?;
+    // Looking a key up takes a call of the event loop, and a conflict needs two writes.
+    let values: Vec<Value> = all.rest.collect();
+    let rivals = values.chunk_by(|one, next| one.key == next.key).filter(|writes| writes.len() > 1);
+    Ok(Listing {
+        is_of_conflicts: true,
+        rest: rivals.flatten().cloned().collect::<Vec<_>>().into_iter().peekable(),
+        ..all
+    })
 }
 
 /// Takes all values of the next key name from `rest`. Returns one document for the shared key of this name, if it has a
