@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import re
+import selectors
 import socket
 import stat
 import threading
 import weakref
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -43,10 +46,7 @@ class Link(Connection):
         try:
             return super().poll()
         except Refused as refused:
-            # The agent's advice is for clients that write JSON. Ours is well-formed, so an argument is at fault.
-            if match := re.match(r"not a request: (.*); send one JSON", str(refused), re.DOTALL):
-                refused.args = (f"an argument is not valid: {match[1]}; see help(bruit.Node) for the types",)
-            raise
+            raise _reworded(refused) from None
 
     def wait(self, event: int, timeout: float | None) -> None:
         try:
@@ -54,6 +54,33 @@ class Link(Connection):
         except socket.timeout as error:
             # The two classes differ before Python 3.10.
             raise TimeoutError(*error.args) from None
+
+    def request_all(self, cmd: str, requests: Iterable[Line]) -> list[Line]:
+        """Sends requests without waiting for each answer, and returns all answers. Raises the first refusal after that."""
+        given = ({name: value for name, value in fields.items() if value is not None} for fields in requests)
+        texts = [json.dumps({"cmd": cmd, **fields}) + "\n" for fields in given]
+        rest, received, missing = memoryview("".join(texts).encode()), bytearray(), len(texts)
+        try:
+            while missing:
+                # The agent reads no further request while its answers wait.
+                self.wait(selectors.EVENT_READ | (selectors.EVENT_WRITE if rest else 0), self.timeout)
+                with self._lock, contextlib.suppress(BlockingIOError):
+                    self._check_open()
+                    rest = rest[self._socket.send(rest) if rest else 0 :]
+                with self._lock, contextlib.suppress(BlockingIOError):
+                    if not (part := self._socket.recv(1 << 16)):
+                        raise ConnectionError(f"the agent at {self.path} has closed the connection")
+                    received += part
+                    missing -= min(missing, part.count(b"\n"))
+        except BaseException:
+            # The next request would get the answers to these.
+            self.close()
+            raise
+        answers: list[Line] = json.loads(b"[" + received[:-1].replace(b"\n", b",") + b"]")
+        for answer in answers:
+            if "error" in answer and "code" in answer:
+                raise _reworded(Refused(answer))
+        return answers
 
     def is_usable(self) -> bool:
         """Whether an idle connection is still open. The agent writes to one only to say why it closes it."""
@@ -65,6 +92,13 @@ class Link(Connection):
     def __del__(self) -> None:
         if hasattr(self, "_socket"):
             self.close()
+
+
+def _reworded(refused: Refused) -> Refused:
+    """The agent's advice is for clients that write JSON. Ours is well-formed, so an argument is at fault."""
+    if match := re.match(r"not a request: (.*); send one JSON", str(refused), re.DOTALL):
+        refused.args = (f"an argument is not valid: {match[1]}; see help(bruit.Node) for the types",)
+    return refused
 
 
 def _check_owner(path: str) -> None:
@@ -131,13 +165,19 @@ class Links:
 
     def request(self, cmd: str, **fields: Any) -> Line:
         """Sends a request that the agent answers at once."""
+        with self.borrow() as link:
+            return link.request(cmd, **fields)
+
+    @contextlib.contextmanager
+    def borrow(self) -> Iterator[Link]:
+        """Lends a connection for requests that the agent answers at once."""
         if self._log is not None:
             self._log.catch_up()
         pool = self._pool()
         with pool.turns:
             link = pool.take_idle() or self.open()
             try:
-                return link.request(cmd, **fields)
+                yield link
             finally:
                 pool.idle.append(link)
 

@@ -131,7 +131,7 @@ class Node:
 
     def members(self) -> list[Member]:
         """Returns the members that are up, sorted by name. This node is among them."""
-        return self.view().members
+        return _convert.view(self._links.request("view", members_only=True)).members
 
     def view(self, prefix: str = "") -> View:
         """Returns the members, with the attributes and shared keys that begin with `prefix`."""
@@ -141,12 +141,12 @@ class Node:
         """Returns the present view and each next one. A slow reader skips views, and always gets the latest."""
         return Stream(self._subscribe("view", prefix=prefix, follow=True), _views, is_latest_only=True)
 
-    def wait_until(self, condition: Callable[[View], object], timeout: float | None = 30.0) -> View:
-        """Returns the first view that meets a condition, or raises `TimeoutError`."""
+    def wait_until(self, condition: Callable[[View], object], timeout: float | None = 30.0, *, prefix: str = "") -> View:
+        """Returns the first view that meets a condition, or raises `TimeoutError`. `prefix` is as for `view`."""
         end = None if timeout is None else time.monotonic() + timeout
         with self._links.open() as link:
             link.timeout = None if timeout is None else max(timeout, GRACE)
-            link.request("view", follow=True)
+            link.request("view", prefix=prefix, follow=True)
             views = Stream(link, _views)
             view = views.receive(link.timeout)
             while not condition(view):
@@ -190,9 +190,25 @@ class Node:
 
         Nodes with the same view name the same owners. An owner holds no lock: two views can differ for a while.
         """
+        return self.owners_of([key], count, tags=tags, attributes=attributes, skip_suspects=skip_suspects)[0]
+
+    def owners_of(
+        self,
+        keys: Iterable[str | bytes],
+        count: int = 1,
+        *,
+        tags: Mapping[str, str] | None = None,
+        attributes: Mapping[str, str] | None = None,
+        skip_suspects: bool = False,
+    ) -> list[list[Owner]]:
+        """Returns the `owners` of each key, much sooner than a call for each. The view may change between two keys."""
+        if isinstance(keys, (str, bytes)):
+            raise TypeError("keys must be a list of keys; call owners() for a single one")
         among = {"tags": dict(tags or {}), "attributes": dict(attributes or {}), "skip_suspects": skip_suspects}
-        found = self._links.request("owner", count=count, **encode("key", key), **among)["owners"]
-        return [Owner(owner["name"], owner["addr"], owner["zone"]) for owner in found]
+        requests = [{"count": count, **encode("key", key), **among} for key in keys]
+        with self._links.borrow() as link:
+            answers = link.request_all("owner", requests)
+        return [[Owner(it["name"], it["addr"], it["zone"]) for it in answer["owners"]] for answer in answers]
 
     # Shared keys
 
@@ -227,6 +243,22 @@ class Node:
     ) -> None:
         """Sets a shared key. The value disappears after `ttl`. The key's first write determines its merge `rule`."""
         self._write(key, ttl_ms=None if ttl is None else _millis(ttl), rule=rule, **encode("value", value))
+
+    def set_many(
+        self,
+        values: Mapping[str, str | bytes],
+        *,
+        ttl: float | None = None,
+        rule: Literal["conflict", "latest", "max", "min"] | None = None,
+    ) -> None:
+        """Does a `set` for each key, in order, and much sooner than a call for each. Members may see a part of them.
+
+        If the agent refuses some keys, the others are still set, and the call then raises the first refusal.
+        """
+        same = {"ttl_ms": None if ttl is None else _millis(ttl), "rule": rule, "quick": True, "brief": True}
+        requests = [{"key_hex": self._writable(key).hex(), **encode("value", it), **same} for key, it in values.items()]
+        with self._links.borrow() as link:
+            link.request_all("set", requests)
 
     def add(self, key: str, amount: int = 1) -> None:
         """Adds to a counter. The amount can be negative."""

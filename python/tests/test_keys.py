@@ -48,6 +48,29 @@ def test_keys_reach_other_members(a: bruit.Node, b: bruit.Node) -> None:
     assert b.get("hits") is None
 
 
+def test_many_keys_are_set_at_once(a: bruit.Node) -> None:
+    # Requests and answers are each more than a socket holds.
+    values = {f"key{nth}": b"%100d" % nth for nth in range(3000)}
+    a.set_many(values)
+    a.set_many({})
+    assert a.view().keys == values
+    a.add("counter")
+    with pytest.raises(bruit.Refused, match="counter"):
+        a.set_many({"before": "1", "counter": "2", "after": "3"})
+    assert [a.get(key) for key in ("before", "counter", "after")] == [b"1", b"1", b"3"]
+    assert a.request("view", members_only=True)["keys"] == []
+    assert len(a.wait_until(lambda view: view.keys, prefix="key299").keys) == 11
+
+
+def test_many_owners_are_found_at_once(a: bruit.Node, b: bruit.Node) -> None:
+    a.wait_until(lambda view: len(view.members) == 2)
+    keys = [f"job{nth}" for nth in range(5000)]
+    found = a.owners_of(keys, 2)
+    assert (len(found), found[::500]) == (5000, [b.owners(key, 2) for key in keys[::500]])
+    with pytest.raises(TypeError, match="list of keys"):
+        a.owners_of("job")
+
+
 def test_all_reads_choose_the_last_value_of_a_conflict(a: bruit.Node) -> None:
     a.set("k", "2")
     a.request("set", key="k", value="1", beside=True)

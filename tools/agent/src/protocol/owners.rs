@@ -14,6 +14,9 @@ pub struct View {
     /// The prefix of the attributes and shared keys that the answer has.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub prefix: String,
+    /// Whether the shared keys are left out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub members_only: bool,
     /// Whether each next view is sent too, until either side closes the connection.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub follow: bool,

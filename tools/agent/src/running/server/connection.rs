@@ -85,8 +85,8 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
             Ok(Request::Events {}) => events(&mut reader, shared).map(|()| false),
             Ok(Request::Subscribe(asked)) => subscribing::rumors(&mut reader, shared, &asked).map(|()| false),
             Ok(Request::Watch(asked)) => changes(&mut reader, shared, &asked).map(|()| false),
-            Ok(Request::View(asked)) if asked.follow => follow_view(&mut reader, shared, &asked.prefix).map(|()| false),
-            Ok(Request::View(asked)) => views::send(stream, &shared.cx.handle, &asked.prefix).map(|()| true),
+            Ok(Request::View(asked)) if asked.follow => follow_view(&mut reader, shared, &asked).map(|()| false),
+            Ok(Request::View(asked)) => views::send(stream, &shared.cx.handle, &asked).map(|()| true),
             Ok(Request::Ask(asked)) => asking::ask(stream, &shared.cx.handle, &asked).map(|()| true),
             Ok(Request::Answer(asked)) => answering::serve(&mut reader, shared, &asked).map(|()| false),
             Ok(Request::Publish(first)) => publisher.lines(&mut reader, shared, &first).map(|()| true),
@@ -287,10 +287,14 @@ fn farewell(shared: &Shared) -> Farewell<'_> {
 }
 
 /// Sends the view, and each next one, until the client closes the connection.
-fn follow_view(reader: &mut BufReader<&Stream>, shared: &Shared, prefix: &str) -> std::io::Result<()> {
+fn follow_view(
+    reader: &mut BufReader<&Stream>,
+    shared: &Shared,
+    asked: &crate::protocol::owners::View,
+) -> std::io::Result<()> {
     let farewell = farewell(shared);
-    send_document(reader.get_mut(), &answers::subscribed(shared, vec![("prefix", prefix.into())]))?;
-    views::follow(reader, &shared.cx.handle, prefix, farewell)
+    send_document(reader.get_mut(), &answers::subscribed(shared, vec![("prefix", asked.prefix.as_str().into())]))?;
+    views::follow(reader, &shared.cx.handle, asked, farewell)
 }
 
 /// Sends each key with the requested prefix as a line. Then sends each change of such a key, until the client closes

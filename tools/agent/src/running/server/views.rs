@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::duplex;
 use crate::protocol::event::timestamp;
-use crate::protocol::owners::{Owner, Owners, Owning};
+use crate::protocol::owners::{Owner, Owners, Owning, View as Asked};
 use crate::protocol::sockets::Stream;
 use crate::protocol::state::documents::Said;
 use crate::protocol::state::spelling;
@@ -50,8 +50,8 @@ pub fn owners(handle: &Handle, asked: &Owner) -> Result<Owners, Failure> {
 }
 
 /// Sends the present view.
-pub fn send(stream: &Stream, handle: &Handle, prefix: &str) -> io::Result<()> {
-    send_line(stream, "", &handle.view(), prefix)
+pub fn send(stream: &Stream, handle: &Handle, asked: &Asked) -> io::Result<()> {
+    send_line(stream, "", &handle.view(), asked)
 }
 
 /// Sends the present view and each next one whose line differs, until the client goes or the node ends.
@@ -59,7 +59,7 @@ pub fn send(stream: &Stream, handle: &Handle, prefix: &str) -> io::Result<()> {
 pub fn follow(
     reader: &mut BufReader<&Stream>,
     handle: &Handle,
-    prefix: &str,
+    asked: &Asked,
     farewell: Farewell<'_>,
 ) -> io::Result<()> {
     let (stream, waker) = (*reader.get_ref(), waker());
@@ -70,9 +70,9 @@ pub fn follow(
             match views.poll_next(&mut Context::from_waker(&waker)) {
                 Poll::Ready(Some(view)) => {
                     let mut digest = Digest::default();
-                    write_view(&mut digest, &view, prefix)?;
+                    write_view(&mut digest, &view, asked)?;
                     if sent.replace(digest.0.finish()) != Some(digest.0.finish()) {
-                        send_line(stream, &format!(r#""time":{},"event":"view","#, json(&timestamp())), &view, prefix)?;
+                        send_line(stream, &format!(r#""time":{},"event":"view","#, json(&timestamp())), &view, asked)?;
                     }
                     thread::sleep(PAUSE);
                 }
@@ -101,10 +101,10 @@ impl Write for Digest {
 }
 
 /// Sends a view in parts, so that its text never has to be in memory as a whole. `head` has further fields.
-fn send_line(stream: &Stream, head: &str, view: &View, prefix: &str) -> io::Result<()> {
+fn send_line(stream: &Stream, head: &str, view: &View, asked: &Asked) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(64 << 10, stream);
     let written = write!(out, r#"{{"schema":1,{head}"#)
-        .and_then(|()| write_view(&mut out, view, prefix))
+        .and_then(|()| write_view(&mut out, view, asked))
         .and_then(|()| out.write_all(b"}\n"))
         .and_then(|()| out.flush());
     // After an error, dropping the writer would wait for the client once more.
@@ -113,11 +113,11 @@ fn send_line(stream: &Stream, head: &str, view: &View, prefix: &str) -> io::Resu
 }
 
 /// Writes the fields of a view.
-fn write_view<W: Write>(out: &mut W, view: &View, prefix: &str) -> io::Result<()> {
+fn write_view<W: Write>(out: &mut W, view: &View, asked: &Asked) -> io::Result<()> {
     write!(out, r#""self":{},"view":"{}","ready":{},"members":"#, json(&view.me().name()), view.id(), view.is_ready())?;
-    write_list(out, view.members(), |out, member| write_member(out, member, prefix))?;
+    write_list(out, view.members(), |out, member| write_member(out, member, &asked.prefix))?;
     out.write_all(br#","keys":"#)?;
-    write_list(out, view.keys(prefix), write_entry)
+    write_list(out, (!asked.members_only).then(|| view.keys(&asked.prefix)).into_iter().flatten(), write_entry)
 }
 
 fn write_member<W: Write>(out: &mut W, member: &ViewMember, prefix: &str) -> io::Result<()> {
