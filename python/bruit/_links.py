@@ -56,7 +56,7 @@ class Link(Connection):
             raise TimeoutError(*error.args) from None
 
     def request_all(self, cmd: str, requests: Iterable[Line]) -> list[Line]:
-        """Sends requests without waiting for each answer, and returns all answers. Raises the first refusal after that."""
+        """Sends requests without waiting for each answer. Returns all answers, or raises the first refusal."""
         given = ({name: value for name, value in fields.items() if value is not None} for fields in requests)
         texts = [json.dumps({"cmd": cmd, **fields}) + "\n" for fields in given]
         rest, received, missing = memoryview("".join(texts).encode()), bytearray(), len(texts)

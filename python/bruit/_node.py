@@ -141,7 +141,9 @@ class Node:
         """Returns the present view and each next one. A slow reader skips views, and always gets the latest."""
         return Stream(self._subscribe("view", prefix=prefix, follow=True), _views, is_latest_only=True)
 
-    def wait_until(self, condition: Callable[[View], object], timeout: float | None = 30.0, *, prefix: str = "") -> View:
+    def wait_until(
+        self, condition: Callable[[View], object], timeout: float | None = 30.0, *, prefix: str = ""
+    ) -> View:
         """Returns the first view that meets a condition, or raises `TimeoutError`. `prefix` is as for `view`."""
         end = None if timeout is None else time.monotonic() + timeout
         with self._links.open() as link:
