@@ -263,7 +263,9 @@ impl Churn {
         if world.network.is_cut() {
             (self.has_had_cut, self.swept_since) = (true, None);
         }
-        let may_be_stranded = self.has_had_cut || world.running().count() * 2 <= world.hosts().count();
+        // Voters that restart without folders can lose their seats, and then all members are stranded.
+        let has_voters = world.hosts[0].spec.params.voters.is_some();
+        let may_be_stranded = self.has_had_cut || has_voters || world.running().count() * 2 <= world.hosts().count();
         let stranded = world.running().filter(|(_, node)| may_be_stranded && node.stranded().is_some());
         let mut hosts: Vec<_> = stranded.map(|(host, _)| Some(host)).collect();
         hosts.extend((hosts.len() * 2 >= world.running().count()).then_some(None));
