@@ -289,3 +289,24 @@ fn an_unset_that_only_a_floor_shows_is_reported_if_a_fold_has_the_amount() {
         assert!(world.notices(hosts[3]).any(|(_, notice)| notice.name() == expected), "{expected}");
     }
 }
+
+#[test]
+fn a_dropped_insertion_takes_no_earlier_one_along() {
+    let config = Config { down_retention: Duration::from_secs(60), ..Config::new(Profile::Lan) };
+    let params = params_with(&config, &Limits { state_keys: 32, ..Limits::for_members(64) });
+    let (mut world, hosts) = formed(13, Bounds::default(), short_link(0), &numbered(4, params));
+    write(&mut world, hosts[1], op("k", SharedOp::Insert(b"a")));
+    // This leaves an empty log, which the fold retires.
+    write(&mut world, hosts[3], set("other", "v"));
+    world.run_for(Span::secs(2));
+    write(&mut world, hosts[0], op("other", SharedOp::Unset));
+    world.run_for(Span::secs(20));
+    world.network.partition(&[&hosts[..3], &hosts[3..]]);
+    world.run_for(Span::secs(120));
+    add_and_restart(&mut world, hosts[2], hosts[0], 14);
+    write(&mut world, hosts[3], op("k", SharedOp::Insert(b"a")));
+    world.run_for(Span::secs(30));
+    heal(&mut world, &hosts);
+    assert!(world.notices(hosts[3]).any(|(_, notice)| notice.name() == "write_dropped"));
+    all_see(&world, &hosts, "k", "{a}");
+}

@@ -397,6 +397,11 @@ impl Cleaner<'_> {
         {
             return Outcome::Waits;
         }
+        // An insertion replaces the earlier ones of its element, and a fold on the other side of a partition may drop it.
+        let patience = self.members.settle_time() * CATCH_UP_SETTLE_TIMES;
+        if !is_unset && !keys.is_crowded(self.cx) && self.cx.life.stranding.was_in_minority(self.cx.now(), patience) {
+            return Outcome::Waits;
+        }
         let group = if is_unset {
             let may_go =
                 keys.is_obsolete(self.cx, &held) && !keys.needs_removals_after_unset(self.cx, self.members, &held);
