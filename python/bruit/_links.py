@@ -24,6 +24,8 @@ PATIENCE = 60.0
 GRACE = 5.0
 # The most requests at one time. An agent takes 160 connections from all of its clients.
 _REQUESTS_MAX = 16
+# The longest line that the agent reads.
+_REQUEST_BYTES_MAX = 512 << 10
 # The longest timeout that `poll` takes, almost 25 days. A longer one counts as no limit.
 _WAIT_MAX = 2**31 // 1000
 
@@ -59,6 +61,9 @@ class Link(Connection):
         """Sends requests without waiting for each answer. Returns all answers, or raises the first refusal."""
         given = ({name: value for name, value in fields.items() if value is not None} for fields in requests)
         texts = [json.dumps({"cmd": cmd, **fields}) + "\n" for fields in given]
+        if any(len(text) > _REQUEST_BYTES_MAX for text in texts):
+            # The agent would close the connection, and skip the later requests.
+            raise Refused({"error": f"a request can have at most {_REQUEST_BYTES_MAX} bytes; none was sent", "code": 2})
         rest, received, missing = memoryview("".join(texts).encode()), bytearray(), len(texts)
         try:
             while missing:
@@ -66,7 +71,9 @@ class Link(Connection):
                 self.wait(selectors.EVENT_READ | (selectors.EVENT_WRITE if rest else 0), self.timeout)
                 with self._lock, contextlib.suppress(BlockingIOError):
                     self._check_open()
-                    rest = rest[self._socket.send(rest) if rest else 0 :]
+                    # The next read says that the agent has ended.
+                    with contextlib.suppress(BrokenPipeError):
+                        rest = rest[self._socket.send(rest) if rest else 0 :]
                 with self._lock, contextlib.suppress(BlockingIOError):
                     if not (part := self._socket.recv(1 << 16)):
                         raise ConnectionError(f"the agent at {self.path} has closed the connection")
@@ -77,9 +84,11 @@ class Link(Connection):
             self.close()
             raise
         answers: list[Line] = json.loads(b"[" + received[:-1].replace(b"\n", b",") + b"]")
-        for answer in answers:
+        for nth, answer in enumerate(answers):
             if "error" in answer and "code" in answer:
-                raise _reworded(Refused(answer))
+                refused = _reworded(Refused(answer))
+                refused.args = (f"at index {nth}: {refused}",) if len(answers) > 1 else refused.args
+                raise refused
         return answers
 
     def is_usable(self) -> bool:

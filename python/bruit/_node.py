@@ -255,8 +255,11 @@ class Node:
     ) -> None:
         """Does a `set` for each key, in order, and much sooner than a call for each. Members may see a part of them.
 
-        If the agent refuses some keys, the others are still set, and the call then raises the first refusal.
+        If the agent refuses some keys, the others are still set, and the call then raises the first refusal. Nothing is
+        set if a key is empty or reserved, a type is wrong, or a value has hundreds of kilobytes.
         """
+        if not isinstance(values, Mapping):
+            raise TypeError(f"values must be a dict, not {type(values).__name__}")
         same = {"ttl_ms": None if ttl is None else _millis(ttl), "rule": rule, "quick": True, "brief": True}
         requests = [{"key_hex": self._writable(key).hex(), **encode("value", it), **same} for key, it in values.items()]
         with self._links.borrow() as link:
