@@ -124,6 +124,12 @@ impl Absences {
         self.add(cx, Absence { ends_at_once: true, ..Absence::of(id, cx.now()) });
     }
 
+    /// Forgets the [recalled](Self::note_recalled) members, because one of them has run ever since. It knows which of the
+    /// others have left meanwhile, and which are absent.
+    pub(in crate::members) fn forget_recalled(&mut self) {
+        self.list.retain(|absence| !absence.ends_at_once || absence.process.is_some());
+    }
+
     /// Notes a process that begins to join. It may be cut off before any member hears of it, and then write.
     pub(crate) fn note_joiner(&mut self, cx: &Context, id: NodeId, boot: BootId, addr: SocketAddr) {
         let process = Some(Process { boot, addr: hash_of(addr), is_joiner: true });

@@ -386,6 +386,10 @@ impl Members {
     fn complete_entry(&mut self, cx: &mut Context, slot: MemberSlot, profile: &Profile<'_>) {
         let now = cx.now();
         let state = profile.claim.state;
+        let recalled = self.join.recall.get(profile.claim.subject);
+        if state.is_up() && recalled.is_some_and(|known| known.boot == profile.boot) {
+            self.absences.forget_recalled();
+        }
         self.join.recall.note_member(profile.claim.subject, profile.boot);
         if state.is_up() {
             self.table.get_mut(slot).state = State::Alive;
