@@ -325,12 +325,8 @@ pub struct Config {
     /// should be the same at all nodes. If the store is full, the older half of the tombstones is forgotten earlier.
     ///
     /// A member that was away for longer receives all remaining keys of each owner (the member that wrote them), and
-    /// drops all others that it holds. So a removed attribute stays removed, unless its owner has ended or restarted
-    /// since: `docs/keys.md` lists these cases. With a higher value, tombstones use up [`Limits::state_keys`] for
-    /// longer, and fewer owners are compared in full after a partition.
-    ///
-    /// A shared key has no single owner. If it was unset while a member was away for longer than this, its value may
-    /// come back. `docs/keys.md` lists the cases.
+    /// drops all others that it holds. So a removed key stays removed. With a higher value, tombstones use up
+    /// [`Limits::state_keys`] for longer, and fewer owners are compared in full after a partition.
     #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub tombstone_retention: Duration,
     /// Whether a node sends changes of the replicated state without being asked, requests them, or both (Demers et al.,
