@@ -56,7 +56,7 @@ impl Node {
                 MembershipChange::Down(id) => {
                     self.rumors.origin_up_or_down(&mut self.cx, &self.members, id);
                     self.states.emit_owner_changed(&mut self.cx, id, None);
-                    self.states.on_owner_down(&mut self.cx, id);
+                    self.states.on_owner_down(&mut self.cx, &self.members, id);
                     self.states.on_member_change(&mut self.cx, &self.members);
                 }
                 MembershipChange::Forgotten(id, _) => {

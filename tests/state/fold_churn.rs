@@ -7,7 +7,7 @@ use bruit::{Config, Limits, Params, Profile, SharedOp, Span};
 
 use super::folds::{KEYS, RETENTION, add, checkpoints, dropped, heal, small, small_stores};
 use super::shared::{all_see, op, seen};
-use super::support::Cluster;
+use super::support::{self, Cluster, own};
 use crate::common::clusters::{numbered, short_link, start_all};
 use crate::common::params::params_with;
 
@@ -73,6 +73,73 @@ fn folds_go_on_while_jobs_come_and_crash() {
         ["a", "b", "c", "d"].iter().for_each(|key| all_see(&world, &servers, key, "150"));
         assert_eq!(dropped(&world, &servers), [""; 0], "seed {seed}");
     }
+}
+
+/// Starts a job, and returns it when it is ready.
+fn start_job(world: &mut Cluster, nth: u32, params: &Params, seed: HostId) -> HostId {
+    let job = world.start(&Spec::new(&format!("job{nth}"), params.clone()), &[world.addr(seed)]).expect("a good name");
+    until_ready(world, &[job]);
+    job
+}
+
+#[test]
+fn the_attributes_of_ended_jobs_take_no_room() {
+    for does_crash in [false, true] {
+        let params = params(600, 64, 256);
+        let (mut world, servers) = with_folders(5, 2, params.clone());
+        for nth in 0..50 {
+            let job = start_job(&mut world, nth, &params, servers[0]);
+            ["a", "b"].iter().for_each(|key| support::write(&mut world, job, own(key, "v")).expect("there is room"));
+            world.run_for(Span::millis(500));
+            if does_crash {
+                world.crash(job, Death::Refusing);
+            } else {
+                world.leave(job).expect("it is a member");
+            }
+            world.run_for(Span::secs(2));
+        }
+        let entries = world.node(servers[0]).expect("it runs").state_used().0;
+        assert!(entries <= if does_crash { 18 } else { 0 }, "{entries} entries are left");
+    }
+}
+
+#[test]
+fn a_restarted_member_waits_for_no_job_that_has_left_meanwhile() {
+    let params = params(600, 64, 256);
+    let (mut world, servers) = with_folders(6, 3, params.clone());
+    for nth in 0..60 {
+        let job = start_job(&mut world, nth, &params, servers[0]);
+        add(&mut world, job, "n", 1);
+        world.run_for(Span::secs(if nth == 0 { 10 } else { 1 }));
+        if nth == 0 {
+            world.crash(servers[2], Death::Refusing);
+        }
+        world.leave(job).expect("it is a member");
+        world.run_for(Span::secs(1));
+        if nth == 0 {
+            world.restart(servers[2], None, &[world.addr(servers[0])]).expect("the same spec");
+        }
+    }
+    all_see(&world, &servers, "n", "60");
+    assert!(checkpoints(&world, servers[0]) > 0);
+}
+
+#[test]
+fn jobs_that_overwrite_one_key_cannot_overfill_a_store() {
+    let params = params(600, 16, 256);
+    let (mut world, servers) = with_folders(7, 3, params.clone());
+    world.crash(servers[2], Death::Refusing);
+    let mut last = String::new();
+    for nth in 0..60 {
+        let (job, value) = (start_job(&mut world, nth, &params, servers[0]), nth.to_string());
+        if world.write_shared(job, super::shared::set("k", &value)).is_ok() {
+            last = value;
+        }
+        world.run_for(Span::secs(2));
+        world.leave(job).expect("it is a member");
+    }
+    assert_ne!(last, "59", "the headers of the jobs wait for the dead member");
+    all_see(&world, &servers[..2], "k", &last);
 }
 
 #[test]

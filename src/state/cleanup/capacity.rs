@@ -123,6 +123,11 @@ impl Reader<'_> {
         used.entries * 4 >= limits.state_keys as usize * 3 || used.bytes * 4 >= limits.state_bytes as usize * 3
     }
 
+    fn has_twice_the_limits(self, cx: &Context) -> bool {
+        let (limits, used) = (&cx.params.limits, self.store.used_by_writes());
+        used.entries >= 2 * limits.state_keys as usize || used.bytes >= 2 * limits.state_bytes as usize
+    }
+
     /// Whether nothing but the reserve is left, or the node still lacks entries for that reason.
     pub(crate) fn is_overfull(self, cx: &Context) -> bool {
         cx.life.refused_at.is_some() || !self.has_spare_room(cx)
@@ -231,6 +236,14 @@ impl States {
         room: Room,
     ) -> Result<(), Refusal> {
         let draft = Draft { version: 1, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
+        // An overwrite frees a value, but no log. So process after process could fill the room for the entries of others.
+        let is_unset = Contribution::read(value).is_some_and(|new| new.head.absent);
+        while room == Room::ToWrite && !is_unset && self.reader().has_twice_the_limits(cx) {
+            if !self.free_room(cx, members, &Replaced::new()) {
+                self.note_refusal(cx, members);
+                return Err(full_refusal(cx, Full::Entries));
+            }
+        }
         self.make_room(cx, members, &draft, &Replaced::new(), room)?;
         self.release_old_logs(cx, members);
         // An empty log of another process gives way, even if that process is up.

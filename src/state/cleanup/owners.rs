@@ -7,10 +7,13 @@ use crate::state::States;
 use crate::state::chores::{Chore, Chores, OwnerChange};
 use crate::state::store::{Budget, Log, LogId, Store, sample_logs};
 use crate::types::{Instant, NodeId};
+use crate::wire::State;
 
 /// An empty log is kept for at least this many settle times after its owner has gone, unless a new log needs its slot.
 /// Other members may still send the owner's last entries, and only the log shows that they were dropped here.
 const EMPTY_LOG_SETTLE_TIMES: u32 = 2;
+/// The ephemeral entries of a dead member are kept only while at most this part of the limits is used.
+const KEPT_PART: u32 = 4;
 /// The number of logs that one search for an empty log visits.
 const SEARCHED_LOGS: usize = 64;
 /// The maximum number of empty logs that are released for one new log.
@@ -141,8 +144,8 @@ impl States {
     }
 
     /// Handles a member that is not up any more. From now on, the fingerprint does not include its ephemeral entries,
-    /// and they cannot be read. They are kept, in case the member was declared dead by mistake.
-    pub(crate) fn on_owner_down(&mut self, cx: &mut Context, id: NodeId) {
+    /// and they cannot be read. If it may have been declared dead by mistake, they are kept, unless the room is needed.
+    pub(crate) fn on_owner_down(&mut self, cx: &mut Context, members: &Members, id: NodeId) {
         let now = cx.now();
         if self.store.log_count() == 0 {
             return;
@@ -150,6 +153,13 @@ impl States {
         let root = self.root();
         if end_owner(&mut self.store, &mut self.chores, now, id, OwnerChange::Down) {
             self.jobs.wake(cx);
+        }
+        let (limits, used) = (&cx.params.limits, self.store.used());
+        let has_room = used.entries <= (limits.state_keys / KEPT_PART) as usize
+            && used.bytes <= (limits.state_bytes / KEPT_PART) as usize;
+        let has_left = |slot| members.table.get(slot).state == State::Left;
+        if members.table.find_other(id).is_some_and(|slot| !has_room || has_left(slot)) {
+            self.on_owner_forgotten(cx, id);
         }
         self.note_root_change(now, root);
     }

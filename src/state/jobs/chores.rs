@@ -96,7 +96,10 @@ impl<'a> ChoreSteps<'a> {
         }
         if todo.has(Chore::Purge) && entry.is_ephemeral() && !is_up {
             budget.spend(Budget::CHANGE);
-            if self.states.store.log(log).is_ephemeral() {
+            if !self.states.store.is_intact(slot) {
+                // The scrub would never find it, and the fingerprint would stay wrong.
+                self.states.note_damage(self.cx);
+            } else if self.states.store.log(log).is_ephemeral() {
                 // If the owner returns, the whole log is fetched again.
                 self.states.drop_entry(now, slot);
                 forget_versions(&mut self.states.store, &mut self.states.gaps, log);
