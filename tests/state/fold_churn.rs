@@ -90,7 +90,7 @@ fn the_attributes_of_ended_jobs_take_no_room() {
         for nth in 0..50 {
             let job = start_job(&mut world, nth, &params, servers[0]);
             ["a", "b"].iter().for_each(|key| support::write(&mut world, job, own(key, "v")).expect("there is room"));
-            world.run_for(Span::millis(500));
+            world.run_for(Span::millis(nth.into()) * 10);
             if does_crash {
                 world.crash(job, Death::Refusing);
             } else {

@@ -154,11 +154,7 @@ impl States {
         if end_owner(&mut self.store, &mut self.chores, now, id, OwnerChange::Down) {
             self.jobs.wake(cx);
         }
-        let (limits, used) = (&cx.params.limits, self.store.used());
-        let has_room = used.entries <= (limits.state_keys / KEPT_PART) as usize
-            && used.bytes <= (limits.state_bytes / KEPT_PART) as usize;
-        let has_left = |slot| members.table.get(slot).state == State::Left;
-        if members.table.find_other(id).is_some_and(|slot| !has_room || has_left(slot)) {
+        if unwanted_generation(&self.store, cx, members, id).is_some() {
             self.on_owner_forgotten(cx, id);
         }
         self.note_root_change(now, root);
@@ -177,6 +173,15 @@ impl States {
             self.jobs.wake(cx);
         }
     }
+}
+
+/// Returns the last generation of another member if its ephemeral entries are not worth their room: it has left, or it is
+/// dead and the store is filling.
+pub(in crate::state) fn unwanted_generation(store: &Store, cx: &Context, members: &Members, id: NodeId) -> Option<u32> {
+    let (member, limits, used) = (members.table.get(members.table.find_other(id)?), &cx.params.limits, store.used());
+    let is_filling = used.entries > (limits.state_keys / KEPT_PART) as usize
+        || used.bytes > (limits.state_bytes / KEPT_PART) as usize;
+    (member.state == State::Left || member.state == State::Dead && is_filling).then(|| member.incarnation.generation())
 }
 
 /// Notes that an owner is up in no generation. Returns whether that has led to chores.

@@ -16,6 +16,7 @@ use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::chains::Descent;
+use crate::state::cleanup::owners::unwanted_generation;
 use crate::state::encoding::Contribution;
 use crate::state::installed::Installed;
 use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, Stamp, Store};
@@ -137,7 +138,7 @@ impl States {
     }
 
     /// Adds the log for a page. Returns the result of the page instead if the log is
-    /// [void](crate::state::checkpoints), or there is no room.
+    /// [void](crate::state::checkpoints) or not wanted, or there is no room.
     pub(super) fn log_for_page(
         &mut self,
         cx: &mut Context,
@@ -148,6 +149,11 @@ impl States {
             || self.installed.will_void(&self.store, LogId { owner, generation })
         {
             cx.counters.state_void += 1;
+            self.gaps.forget_log(LogId { owner, generation });
+            return Err(PageResult::Done);
+        }
+        // The gossip about its last writes outlasts the owner.
+        if unwanted_generation(&self.store, cx, members, owner) == Some(generation) {
             self.gaps.forget_log(LogId { owner, generation });
             return Err(PageResult::Done);
         }
