@@ -55,7 +55,7 @@ def test_many_keys_are_set_at_once(a: bruit.Node) -> None:
     a.set_many({})
     assert a.view().keys == values
     a.add("counter")
-    with pytest.raises(bruit.Refused, match="at index 1: .*counter"):
+    with pytest.raises(bruit.Refused, match=r"at index 1: .*counter"):
         a.set_many({"before": "1", "counter": "2", "after": "3"})
     assert [a.get(key) for key in ("before", "counter", "after")] == [b"1", b"1", b"3"]
     with pytest.raises(bruit.Refused, match="none was sent"):

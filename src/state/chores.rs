@@ -5,8 +5,10 @@ use arrayvec::ArrayVec;
 
 use super::store::{LogCursor, LogId, Store};
 use crate::bounded::{EntrySlot, LogSlot, SlotSet, boxed_slice};
-use crate::types::Instant;
-use crate::wire::RawSequence;
+use crate::context::Context;
+use crate::members::Members;
+use crate::types::{Instant, NodeId};
+use crate::wire::{RawSequence, State};
 
 /// Something that is to be done with the entries of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +39,18 @@ pub(super) enum Chore {
 
 /// The change of an owner is noted in this many of its logs at once.
 const LOGS_AT_ONCE: usize = 16;
+
+/// The ephemeral entries of a dead member are kept only while at most this part of the limits is used.
+const KEPT_PART: u32 = 4;
+
+/// Returns the last generation of another member if its ephemeral entries are not worth their room: it has left, or it is
+/// dead and the store is filling.
+pub(super) fn unwanted_generation(store: &Store, cx: &Context, members: &Members, id: NodeId) -> Option<u32> {
+    let (member, limits, used) = (members.table.get(members.table.find_other(id)?), &cx.params.limits, store.used());
+    let is_filling = used.entries > (limits.state_keys / KEPT_PART) as usize
+        || used.bytes > (limits.state_bytes / KEPT_PART) as usize;
+    (member.state == State::Left || member.state == State::Dead && is_filling).then(|| member.incarnation.generation())
+}
 
 /// A change of an owner that concerns all its logs in which it is not up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

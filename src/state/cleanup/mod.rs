@@ -4,5 +4,5 @@ pub(super) mod capacity;
 pub(super) mod expiry;
 pub(super) mod full_store;
 pub(super) mod garbage;
-pub(super) mod owners;
+mod owners;
 pub(super) mod reset;

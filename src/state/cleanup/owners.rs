@@ -4,16 +4,13 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
-use crate::state::chores::{Chore, Chores, OwnerChange};
+use crate::state::chores::{Chore, Chores, OwnerChange, unwanted_generation};
 use crate::state::store::{Budget, Log, LogId, Store, sample_logs};
 use crate::types::{Instant, NodeId};
-use crate::wire::State;
 
 /// An empty log is kept for at least this many settle times after its owner has gone, unless a new log needs its slot.
 /// Other members may still send the owner's last entries, and only the log shows that they were dropped here.
 const EMPTY_LOG_SETTLE_TIMES: u32 = 2;
-/// The ephemeral entries of a dead member are kept only while at most this part of the limits is used.
-const KEPT_PART: u32 = 4;
 /// The number of logs that one search for an empty log visits.
 const SEARCHED_LOGS: usize = 64;
 /// The maximum number of empty logs that are released for one new log.
@@ -173,15 +170,6 @@ impl States {
             self.jobs.wake(cx);
         }
     }
-}
-
-/// Returns the last generation of another member if its ephemeral entries are not worth their room: it has left, or it is
-/// dead and the store is filling.
-pub(in crate::state) fn unwanted_generation(store: &Store, cx: &Context, members: &Members, id: NodeId) -> Option<u32> {
-    let (member, limits, used) = (members.table.get(members.table.find_other(id)?), &cx.params.limits, store.used());
-    let is_filling = used.entries > (limits.state_keys / KEPT_PART) as usize
-        || used.bytes > (limits.state_bytes / KEPT_PART) as usize;
-    (member.state == State::Left || member.state == State::Dead && is_filling).then(|| member.incarnation.generation())
 }
 
 /// Notes that an owner is up in no generation. Returns whether that has led to chores.

@@ -16,7 +16,7 @@ use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::chains::Descent;
-use crate::state::cleanup::owners::unwanted_generation;
+use crate::state::chores::unwanted_generation;
 use crate::state::encoding::Contribution;
 use crate::state::installed::Installed;
 use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, Stamp, Store};
