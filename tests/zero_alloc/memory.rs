@@ -169,7 +169,8 @@ fn keys_and_owners_cost_little_memory() {
     // data, such as the records of two logs, may take 260 bytes more, and the indexes that keep each call short 210.
     // The index of names has 32 bytes and four thirds of a cell for each 10 bytes that the store can hold.
     let names = 3.0 * (32.0 + 16.0 / 3.0) / 10.0;
-    let most = f64::from(3 * 64 + 2 * TEXT + 260 + 210) + f64::from(TEXT) * names;
+    // Each slot has 28 bytes more, by which its entry may grow when an old data folder is converted.
+    let most = f64::from(3 * (64 + 28) + 2 * TEXT + 260 + 210) + f64::from(TEXT) * names;
     assert!(key <= most, "{key:.1} bytes for each key");
     let limits = |state_bytes| Limits { state_keys: 1_000, state_bytes, ..Limits::default() };
     let text = (bytes(&limits(1 << 21)) - bytes(&limits(1 << 20))) as f64 / f64::from(1 << 20);

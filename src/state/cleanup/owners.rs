@@ -150,9 +150,9 @@ impl States {
         let root = self.root();
         if end_owner(&mut self.store, &mut self.chores, now, id, OwnerChange::Down) {
             self.jobs.wake(cx);
-        }
-        if unwanted_generation(&self.store, cx, members, id).is_some() {
-            self.on_owner_forgotten(cx, id);
+            if unwanted_generation(&self.store, cx, members, id).is_some() {
+                self.on_owner_forgotten(cx, id);
+            }
         }
         self.note_root_change(now, root);
     }

@@ -11,7 +11,7 @@
 use core::ops::RangeInclusive;
 
 use super::siblings::writer_hash;
-use super::sizes::arena_capacity;
+use super::sizes::{arena_capacity, room_to_convert};
 use super::{LogId, Stamp, Store};
 use crate::bounded::{EntrySlot, Forest, Index, boxed_slice, scatter};
 use crate::config::Limits;
@@ -102,7 +102,7 @@ pub(super) struct Names {
 }
 
 const fn len_max(limits: &Limits) -> usize {
-    arena_capacity(limits) / BYTES_PER_NAME
+    (arena_capacity(limits) - room_to_convert(limits)) / BYTES_PER_NAME
 }
 
 const fn capacity(limits: &Limits) -> usize {

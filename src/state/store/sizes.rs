@@ -32,7 +32,12 @@ const GROWTH_BY_CONVERSION: usize = 27;
 
 /// Returns the maximum number of bytes that all keys and values may have together.
 const fn bytes_max(limits: &Limits) -> usize {
-    CAPACITY_FACTOR * (limits.state_bytes as usize + GROWTH_BY_CONVERSION * limits.state_keys as usize)
+    CAPACITY_FACTOR * limits.state_bytes as usize + room_to_convert(limits)
+}
+
+/// Returns the bytes by which the conversion can enlarge a full store.
+pub(super) const fn room_to_convert(limits: &Limits) -> usize {
+    CAPACITY_FACTOR * GROWTH_BY_CONVERSION * limits.state_keys as usize
 }
 
 /// Other members may be configured to write longer entries than this node. The store accepts such an entry only if its
