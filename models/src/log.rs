@@ -91,7 +91,7 @@ impl Share {
     }
 }
 
-/// What one part of an unset removes.
+/// The target of one part of an unset.
 #[derive(Clone, Copy)]
 pub enum Target {
     /// The checkpoint's total with this checksum.

@@ -293,8 +293,8 @@ pub enum Notice {
         /// The number of such rumors since the last notice.
         count: u64,
     },
-    /// This node was away while hundreds of publishers ended. Members remember only the latest ones, so it may have lost more
-    /// rumors than [`Event::RumorsLost`](crate::Event::RumorsLost) has named. This notice is not repeated.
+    /// Hundreds of publishers ended while this node and others were apart. Members remember only the latest ones, so it may
+    /// have lost more rumors than [`Event::RumorsLost`](crate::Event::RumorsLost) has named. This notice is not repeated.
     MoreRumorsLost,
     /// Notices were lost because they were not read in time. If the program waits for one that is not repeated, it has
     /// to ask instead, for example with [`Node::may_hold_fence`](crate::Node::may_hold_fence).

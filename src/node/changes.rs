@@ -2,10 +2,13 @@
 
 use super::Node;
 use crate::context::FingerprintKind;
+use crate::context::Sender;
 use crate::members::LOCAL_SLOT;
 use crate::members::table::MembershipChange;
 use crate::members::updates::queue::Form;
-use crate::state::{EVERY_MISSING_MEMBER, MemberRequests};
+use crate::rumors::messages::rumor_ends::RawRumorEnd;
+use crate::state::MemberRequests;
+use crate::state::announcements::{Announcement, EVERY_MISSING_MEMBER};
 
 impl Node {
     /// Reports the membership changes to the other components. Usually there are none.
@@ -96,15 +99,25 @@ impl Node {
         }
     }
 
+    /// Processes the last rumors of origins that have gone, and tells all members if this node has missed very many.
+    pub(super) fn on_ends(&mut self, sender: Sender, ends: &[RawRumorEnd]) {
+        let has_missed_many = self.rumors.on_ends(&mut self.cx, &self.members, sender, ends);
+        if has_missed_many && !self.cx.division.only_rumors {
+            let announced = self.states.announce(&mut self.cx, &self.members, Announcement::LongSeparation);
+            self.cx.counters.state_refused += u64::from(announced.is_err());
+        }
+    }
+
     #[cold]
     fn serve_waiting_requests(&mut self) {
-        let MemberRequests { raise_above, copied, removed } = core::mem::take(&mut self.states.requests);
-        for (id, given_at) in removed {
-            if id != EVERY_MISSING_MEMBER {
-                self.members.give_up_absent(&self.cx, id);
-            } else if given_at >= self.cx.me.started_at {
-                // A later process cannot tell who was missing at the time of the command.
-                self.give_up_missing(given_at);
+        let MemberRequests { raise_above, copied, announced } = core::mem::take(&mut self.states.requests);
+        for (what, given_at) in announced {
+            match what {
+                Announcement::Removed(id) if id != EVERY_MISSING_MEMBER => self.members.give_up_absent(&self.cx, id),
+                // A later process cannot tell who was missing at the time.
+                Announcement::Removed(_) | Announcement::LongSeparation if given_at < self.cx.me.started_at => {}
+                Announcement::Removed(_) => self.give_up_missing(given_at),
+                Announcement::LongSeparation => self.rumors.on_long_separation(&mut self.cx),
             }
         }
         if let Some(generation) = raise_above {

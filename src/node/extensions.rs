@@ -112,7 +112,7 @@ extensions! {
         rumor_start::RawRumorStart => write_record(writer, code, content);
     /// The last rumors of origins that have died, left or restarted.
     RumorEnds(&'a [rumor_ends::RawRumorEnd]) = (rumor_ends::CODE, "rumor_ends")
-        => node.rumors.on_ends(&mut node.cx, &node.members, sender, body),
+        => node.on_ends(sender, body),
         rumor_ends::Ends => node.rumors.write_ends(&node.cx, &content, writer);
     /// Requests the next page of those last rumors.
     RumorEndsRequest(&'a rumor_ends::RawEndsRequest) = (rumor_ends::REQUEST_CODE, "rumor_ends_request")

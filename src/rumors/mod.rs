@@ -104,6 +104,7 @@ pub(crate) struct Rumors {
     pub origins: Origins,
     pub marks: Marks,
     end_rounds: EndRounds,
+    lost_ends: repair::ends::LostEnds,
     /// The time before which no further expired rumors are evicted.
     evicts_from: Instant,
     before_join: BeforeJoin,
@@ -150,6 +151,7 @@ impl Rumors {
             origins: Origins::new(origins, wide_bitmaps(limits), limits.rumor_window as usize),
             marks: Marks::new(Marks::capacity(limits)),
             end_rounds: EndRounds::default(),
+            lost_ends: repair::ends::LostEnds::default(),
             releases: Releases::new(rumors, origins),
             evicts_from: Instant::EARLIEST,
             before_join: BeforeJoin::new(origins),

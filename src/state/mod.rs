@@ -18,6 +18,7 @@
 //! differences: a digest covers only the owners in buckets that differ, not all of them, and a node announces a version
 //! only if it misses no earlier one.
 
+pub(crate) mod announcements;
 mod chains;
 mod checkpoints;
 mod chores;
@@ -40,7 +41,6 @@ mod surveys;
 
 #[cfg(feature = "net")]
 pub(crate) use checkpoints::Dropped;
-pub(crate) use checkpoints::EVERY_MISSING_MEMBER;
 pub use checkpoints::Folding;
 pub use keys::read::StateView;
 #[cfg(feature = "net")]
@@ -67,7 +67,7 @@ use crate::context::{Context, Message, Outgoing, Sender};
 use crate::measure::Histogram;
 use crate::members::zones::repair_lottery::RepairLottery;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::types::{Instant, NodeId};
+use crate::types::Instant;
 use crate::wire::StateWant;
 use chains::Descent;
 use checkpoints::Folds;
@@ -287,13 +287,13 @@ pub(crate) struct MemberRequests {
     pub raise_above: Option<u32>,
     /// Set if this node has ended its first copy of the state, so that it can become a member.
     pub copied: Option<Copied>,
-    /// Absent members that an operator has removed at another member, and when.
-    pub removed: ArrayVec<(NodeId, Instant), 64>,
+    /// The announcements of other members, each with the time at which it was made.
+    pub announced: ArrayVec<(announcements::Announcement, Instant), 64>,
 }
 
 impl MemberRequests {
     pub(crate) const fn is_empty(&self) -> bool {
-        self.raise_above.is_none() && self.copied.is_none() && self.removed.is_empty()
+        self.raise_above.is_none() && self.copied.is_none() && self.announced.is_empty()
     }
 }
 

@@ -402,7 +402,7 @@ impl fmt::Display for Notice {
                  publish more slowly, or raise the limits for rumors"
             ),
             Self::MoreRumorsLost => f.write_str(
-                "this node was away while hundreds of publishers ended, so it may have lost more rumors than it has \
+                "hundreds of publishers ended while this node and others were apart, so it may have lost more rumors than it has \
                  named; fetch anew what they announce",
             ),
             Self::NoticesLost { count } => write!(f, "{count} notices were lost; read them sooner"),

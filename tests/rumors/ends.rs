@@ -159,5 +159,23 @@ fn a_member_is_told_if_it_has_missed_more_ends_than_the_others_remember() {
     world.network.heal();
     world.run_for(Span::secs(120));
     assert!((256..500).contains(&outcome(&world, hosts[0]).1), "the oldest are forgotten");
-    assert_eq!(told_of_more(&world, &hosts), [1, 0, 0]);
+    assert_eq!(told_of_more(&world, &hosts)[0], 1);
+}
+
+#[test]
+fn a_side_that_has_forgotten_later_ends_is_told_that_it_may_have_missed_one() {
+    let config = Config { rumor_retention: Duration::from_secs(5), ..Config::default() };
+    let (mut world, hosts) = three_of(512, &config, &small_limits(16));
+    let spec = |name: &str| Spec::new(name, params_with(&config, &small_limits(16)));
+    run_job(&mut world, &spec("first"), hosts[0]);
+    world.network.partition(&[&hosts[1..]]);
+    run_job(&mut world, &spec("unheard"), hosts[0]);
+    world.run_for(Span::secs(20));
+    world.network.partition(&[&hosts[..1]]);
+    (0..400).for_each(|nth| run_job(&mut world, &spec(&format!("job{nth}")), hosts[1]));
+    world.run_for(Span::secs(20));
+    world.network.heal();
+    world.run_for(Span::secs(120));
+    assert_eq!(outcome(&world, hosts[1]), (401, 0), "nobody can name the rumor of `unheard`");
+    assert_eq!(told_of_more(&world, &hosts), [1; 3]);
 }

@@ -4,6 +4,7 @@
 use crate::members::table::MemberEntry;
 use crate::members::{LOCAL_SLOT, MemberView, ZoneView};
 use crate::node::Node;
+use crate::state::announcements::Announcement;
 use crate::types::{Instant, NodeId, Refusal};
 use crate::wire::State;
 
@@ -135,7 +136,7 @@ impl Node {
         let is_missing = is_forgotten && self.members.missing.is_missing(id);
         if is_missing || is_awaited && (result.is_ok() || is_forgotten || is_namesake) {
             self.members.give_up_absent(&self.cx, id);
-            result = result.or(self.states.announce_removal(&mut self.cx, &self.members, id));
+            result = result.or(self.states.announce(&mut self.cx, &self.members, Announcement::Removed(id)));
         }
         let Self { cx, members, fences, .. } = self;
         if is_forgotten

@@ -3,7 +3,7 @@
 use crate::bounded::MemberSlot;
 use crate::members::leave::removal::may_remove;
 use crate::node::Node;
-use crate::state::EVERY_MISSING_MEMBER;
+use crate::state::announcements::{Announcement, EVERY_MISSING_MEMBER};
 use crate::types::{Instant, Refusal};
 use crate::wire::State;
 
@@ -73,7 +73,7 @@ impl Node {
                 if !self.misses_members() {
                     return Err(Refusal::NoneMissing);
                 }
-                self.states.announce_removal(&mut self.cx, &self.members, EVERY_MISSING_MEMBER)?;
+                self.states.announce(&mut self.cx, &self.members, Announcement::Removed(EVERY_MISSING_MEMBER))?;
                 Removal::Removing { next: 0, removed: 0 }
             }
             Removal::Checking { has_members, .. } => {

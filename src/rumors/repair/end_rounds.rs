@@ -2,10 +2,9 @@
 
 use crate::bounded::MemberSlot;
 use crate::context::Context;
-use crate::events::Notice;
 use crate::members::Members;
 use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest};
-use crate::rumors::origins::{ENDS_MIN, Instance, Marks};
+use crate::rumors::origins::{Instance, Marks};
 use crate::types::{Instant, Phase, Span};
 
 /// After a member has come up, the ends are sent in this many rounds, one [`Members::settle_time`] apart. If all nodes
@@ -25,8 +24,6 @@ pub(in crate::rumors) struct EndRounds {
     was_newest: bool,
     /// The end with which the other rounds go on, or `None` for the newest.
     cursor: Option<Instance>,
-    /// The number of lost ends that have come one after the other, and the time of the last one.
-    lost: (usize, Instant),
 }
 
 impl EndRounds {
@@ -58,16 +55,6 @@ impl EndRounds {
             let _queued = cx.try_push(members.table.outgoing(drawn[0], ends.into()));
         }
         self.note_round(now, members.settle_time(), cx.params.rumor_retention);
-    }
-
-    /// Notes an end whose rumors this node has lost. If that happens as often as a member's table may have room for, or if this
-    /// node has no room, further ends may be forgotten, and the program is told.
-    pub fn note_lost(&mut self, cx: &mut Context, is_kept: bool) {
-        let before = if cx.now().since(self.lost.1) < cx.params.rumor_retention { self.lost.0 } else { 0 };
-        self.lost = (before + if is_kept { 1 } else { ENDS_MIN }, cx.now());
-        if (before + 1..=self.lost.0).contains(&ENDS_MIN) {
-            cx.notify(Notice::MoreRumorsLost);
-        }
     }
 
     fn next_page(&mut self, marks: &Marks) -> Option<Instance> {

@@ -11,13 +11,41 @@
 use super::digests::digest_without_rumors;
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Sender, Timer};
+use crate::events::Notice;
 use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest, RawRumorEnd};
-use crate::rumors::origins::{Mark, PLAUSIBLE_AHEAD, Standing, Start, Step, is_instance_up};
+use crate::rumors::origins::{ENDS_MIN, Mark, PLAUSIBLE_AHEAD, Standing, Start, Step, is_instance_up};
 use crate::rumors::repair::before_join::losses::emit_lost;
 use crate::types::{DropReason, Instant, Phase, RumorId};
 use crate::wire::Writer;
+
+/// Counts the ends whose rumors this node has lost, until none has come for the retention time.
+#[derive(Debug, Default)]
+pub(in crate::rumors) struct LostEnds {
+    count: usize,
+    last_at: Instant,
+}
+
+impl LostEnds {
+    fn count(&self, cx: &Context) -> usize {
+        if cx.now().since(self.last_at) < cx.params.rumor_retention { self.count } else { 0 }
+    }
+
+    /// Whether they could fill a member's table, so that older ones may be forgotten.
+    fn are_many(&self, cx: &Context) -> bool {
+        self.count(cx) >= ENDS_MIN
+    }
+
+    /// Counts further ends, and tells the program when they have become many.
+    fn add(&mut self, cx: &mut Context, count: usize) {
+        let were_many = self.are_many(cx);
+        *self = Self { count: self.count(cx) + count, last_at: cx.now() };
+        if !were_many && self.are_many(cx) {
+            cx.notify(Notice::MoreRumorsLost);
+        }
+    }
+}
 
 /// Returns the wire form of a mark.
 pub(super) fn record_of(cx: &Context, mark: &Mark) -> RawRumorEnd {
@@ -61,14 +89,31 @@ impl Rumors {
         }
     }
 
-    /// Processes the ends of another member, and requests its older ones if one was new.
-    pub(crate) fn on_ends(&mut self, cx: &mut Context, members: &Members, sender: Sender, ends: &[RawRumorEnd]) {
-        let Some(slot) = sender.slot else { return cx.counters.count_drop(DropReason::UnknownSender) };
+    /// Handles a member that has missed hundreds of ends. Its own ends may be older than this node remembers.
+    pub(crate) fn on_long_separation(&mut self, cx: &mut Context) {
+        if self.marks.may_have_dropped(Instant::EARLIEST) {
+            self.lost_ends.add(cx, ENDS_MIN);
+        }
+    }
+
+    /// Processes the ends of another member, and requests its older ones if one was new. Returns `true` once, when this node
+    /// has missed so many that members may have forgotten others.
+    pub(crate) fn on_ends(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        sender: Sender,
+        ends: &[RawRumorEnd],
+    ) -> bool {
+        let Some(slot) = sender.slot else {
+            cx.counters.count_drop(DropReason::UnknownSender);
+            return false;
+        };
         // Ages are too low in a datagram that waited in the socket while this process was paused.
         if cx.phase() != Phase::Joined || self.starting || members.pauses.reads_old_datagrams(cx) {
-            return;
+            return false;
         }
-        let mut has_news = false;
+        let (mut has_news, had_many) = (false, self.lost_ends.are_many(cx));
         for end in ends {
             if cx.handles(end.last().origin) && !self.is_own(cx, end.last().origin, end.last().boot) {
                 has_news |= self.on_end(cx, members, sender, end.last(), cx.now() - end.age());
@@ -79,6 +124,7 @@ impl Rumors {
             // If the outbox is full, a later round makes up for it.
             let _queued = cx.try_push(members.table.outgoing(slot, request.into()));
         }
+        !had_many && self.lost_ends.are_many(cx)
     }
 
     /// Processes one end. Returns whether this node did not know of its rumor.
@@ -117,7 +163,7 @@ impl Rumors {
                 if is_kept {
                     emit_lost(&mut cx.events, &mut cx.counters, (id, boot), from, sequence);
                 }
-                self.end_rounds.note_lost(cx, is_kept);
+                self.lost_ends.add(cx, if is_kept { 1 } else { ENDS_MIN });
                 return is_kept;
             }
             if from <= highest {

@@ -14,7 +14,7 @@ pub(super) mod before_join;
 pub(super) mod closing;
 mod digests;
 pub(super) mod end_rounds;
-mod ends;
+pub(super) mod ends;
 pub(super) mod holes;
 mod limits;
 pub(super) mod missing;

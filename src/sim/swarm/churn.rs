@@ -80,7 +80,7 @@ struct Live {
     expires_at: Option<Instant>,
 }
 
-/// What the programs have written.
+/// The writes of the programs.
 #[derive(Debug, Default)]
 pub(super) struct Churn {
     /// The number in the name of the last new key or element.

@@ -36,11 +36,7 @@ mod lineage;
 mod make;
 mod need;
 mod question;
-mod removed;
 mod selection;
-
-pub(crate) use removed::EVERY_MISSING_MEMBER;
-pub(super) use removed::REMOVED_PREFIX;
 
 use super::States;
 use super::installed::Installed;

@@ -141,7 +141,7 @@ impl States {
     }
 
     /// Handles a member that is not up any more. From now on, the fingerprint does not include its ephemeral entries,
-    /// and they cannot be read. If it may have been declared dead by mistake, they are kept, unless the room is needed.
+    /// and they cannot be read. Those of a dead member are kept while there is room, since it may be alive.
     pub(crate) fn on_owner_down(&mut self, cx: &mut Context, members: &Members, id: NodeId) {
         let now = cx.now();
         if self.store.log_count() == 0 {

@@ -4,8 +4,8 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
+use crate::state::announcements::Announcement;
 use crate::state::chains::Descent;
-use crate::state::checkpoints::REMOVED_PREFIX;
 use crate::state::chores::{Chore, Step, Todo};
 use crate::state::cleanup::reset::{RESET_KEY, forget_versions};
 use crate::state::store::{Budget, EntryStage, MAYBE_REMOVED};
@@ -71,7 +71,7 @@ impl<'a> ChoreSteps<'a> {
             // The members would take a new entry for another command of the operator. That is harmless only while the
             // first one still spreads.
             let is_command =
-                self.states.store.key(slot) == RESET_KEY || self.states.store.key(slot).starts_with(REMOVED_PREFIX);
+                self.states.store.key(slot) == RESET_KEY || Announcement::read(self.states.store.key(slot)).is_some();
             let is_spent = is_command && entry.born.age(now) >= self.members.settle_time();
             if is_spent || !self.states.write_again(self.cx, self.members, slot) {
                 // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise

@@ -84,7 +84,7 @@ impl States {
             self.store.set_aside(slot, Aside::HeldBack, true);
         }
         if from.is_some() {
-            self.apply_removal(cx, slot);
+            self.take_announcement(cx, slot);
             self.apply_reset(cx, members, slot);
         }
     }
