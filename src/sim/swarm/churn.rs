@@ -88,7 +88,7 @@ pub(super) struct Churn {
     live: BTreeMap<String, Live>,
     /// The processes that run, and have had a write accepted.
     writers: BTreeMap<BootId, HostId>,
-    /// The processes that have been ready. Before that, one takes only unsets.
+    /// The processes that have been ready. Before that, one may refuse any write.
     ready: BTreeSet<BootId>,
     /// When writers have ended, and how many entries the totals of each take until a fold.
     ended: Vec<(Instant, usize)>,
@@ -211,7 +211,7 @@ impl Churn {
         };
         let Some(boot) = world.node(host).map(|node| node.me().boot) else { return false };
         self.ready.extend(world.node(host).is_some_and(Node::is_ready).then_some(boot));
-        let is_starting = result == Err(Refusal::NotReady) && !self.ready.contains(&boot);
+        let is_starting = matches!(result, Err(Refusal::NotReady | Refusal::BehindFold)) && !self.ready.contains(&boot);
         if !self.is_flooded && !is_starting && !matches!(result, Err(Refusal::NotJoined | Refusal::NotRunning)) {
             self.judge_write(world, host, key, result);
         }
