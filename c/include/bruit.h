@@ -422,8 +422,8 @@ int bruit_fd(const bruit_node *node);
 size_t bruit_members(const bruit_node *node, bruit_member *members, size_t room);
 
 // Publishes a message to all members that have subscribed to the topic. `urgency` is one of bruit_urgency. Does not
-// wait for the node, and allocates no memory. So BRUIT_OK means that the message is queued. If the node then refuses it,
-// because messages come faster than it can send them, a BRUIT_NOTICE says so.
+// wait for the node, and allocates no memory. BRUIT_OK means that the message is queued, and will be sent. If messages
+// come faster than the node can send them, the result is BRUIT_BUSY.
 bruit_status bruit_publish(const bruit_node *node, const char *topic, int urgency, const void *payload, size_t len);
 
 // Subscribes to the messages on a topic, or on all topics if it is null. They arrive as BRUIT_RUMOR.

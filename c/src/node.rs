@@ -227,8 +227,8 @@ pub unsafe extern "C" fn bruit_members(node: *const bruit_node, members: *mut br
 }
 
 /// Publishes a message to all members that have subscribed to the topic. `urgency` is one of bruit_urgency. Does not
-/// wait for the node, and allocates no memory. So BRUIT_OK means that the message is queued. If the node then refuses it,
-/// because messages come faster than it can send them, a BRUIT_NOTICE says so.
+/// wait for the node, and allocates no memory. BRUIT_OK means that the message is queued, and will be sent. If messages
+/// come faster than the node can send them, the result is BRUIT_BUSY.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_publish(
     node: *const bruit_node,
@@ -244,7 +244,7 @@ pub unsafe extern "C" fn bruit_publish(
         if matches!(node.handle.phase(), Phase::Idle | Phase::Joining) {
             return Err(refused(Refusal::NotJoined));
         }
-        node.handle.try_publish(Topic::new(topic), class(urgency)?, payload).map_err(not_done)
+        node.handle.try_publish(Topic::new(topic), class(urgency)?, payload).map(drop).map_err(not_done)
     })
 }
 

@@ -287,12 +287,6 @@ pub enum Notice {
         /// `sending`, `views` or `statistics`.
         job: &'static str,
     },
-    /// The node has refused rumors that were queued with `Handle::try_publish`, so no member gets them. This is reported
-    /// at most once a second.
-    RumorsRefused {
-        /// The number of such rumors since the last notice.
-        count: u64,
-    },
     /// Hundreds of publishers ended while this node and others were apart. Members remember only the latest ones, so it may
     /// have lost more rumors than [`Event::RumorsLost`](crate::Event::RumorsLost) has named. This notice is not repeated.
     MoreRumorsLost,
@@ -376,7 +370,6 @@ impl Notice {
             Self::Stranded(_) => "stranded",
             Self::StrandingEnded => "stranding_ended",
             Self::LongRounds { .. } => "long_rounds",
-            Self::RumorsRefused { .. } => "rumors_refused",
             Self::MoreRumorsLost => "more_rumors_lost",
             Self::NoticesLost { .. } => "notices_lost",
         }

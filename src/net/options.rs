@@ -51,7 +51,7 @@ pub struct Options {
     /// lost, and one [`Change::Resync`](super::Change::Resync) says how many: read the watched keys again.
     pub changes: usize,
     /// The number of rumors that may wait until the program reads them, as with
-    /// [`Handle::next_rumor`](super::Handle::next_rumor). Default: 1,024. When the queue is full, newer rumors are lost
+    /// [`Handle::next_rumor`](super::Handle::next_rumor). Default: 8,192. When the queue is full, newer rumors are lost
     /// to the reader, and one [`Delivery::Resync`](super::Delivery::Resync) says how many. Retained rumors can be read
     /// again. Each [event loop](super::Loops) of the node has such a queue. Rumors that were held back for their
     /// [order](crate::Order::Origin) wait for room, as long as they are retained.
@@ -78,7 +78,7 @@ impl Default for Options {
             events: 1_024,
             commands: 16,
             changes: 1_024,
-            rumors: 1_024,
+            rumors: 8_192,
             publications: 256,
         }
     }

@@ -24,7 +24,7 @@
 mod delivery;
 pub(crate) mod messages;
 mod origins;
-mod publish;
+pub(crate) mod publish;
 mod receive;
 mod repair;
 mod spread;
@@ -116,6 +116,7 @@ pub(crate) struct Rumors {
     /// How many rumors this node had published at earlier times.
     history: OwnHistory,
     confirmed: Confirmed,
+    pub pacing: publish::pacing::Pacing,
     /// Until this time, an answer may still count a lost rumor as published before the join.
     pub join_is_blurred_until: Instant,
     /// The slots of the origins whose digests are sent in gossip rounds.
@@ -171,6 +172,7 @@ impl Rumors {
             published: None,
             history: OwnHistory::new(),
             confirmed: Confirmed::NONE,
+            pacing: publish::pacing::Pacing::default(),
             root: 0,
             root_of_others: 0,
             root_changed_at: now,

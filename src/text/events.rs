@@ -81,7 +81,6 @@ impl Notice {
             | Self::ZoneDirect { .. }
             | Self::NotPinned { .. }
             | Self::LongRounds { .. }
-            | Self::RumorsRefused { .. }
             | Self::MoreRumorsLost
             | Self::NoticesLost { .. }
             | Self::StateIncomplete { .. }
@@ -395,11 +394,6 @@ impl fmt::Display for Notice {
                 "a round of the event loop took {} ms of processor time, most of it for the job `{job}`, and delayed \
                  probes; long rounds since the last notice: {count}; lower the load of that job, or report it as a bug",
                 longest.as_millis()
-            ),
-            Self::RumorsRefused { count } => write!(
-                f,
-                "{count} queued rumors were not published, because this node was no member or had no room for them; \
-                 publish more slowly, or raise the limits for rumors"
             ),
             Self::MoreRumorsLost => f.write_str(
                 "hundreds of publishers ended while this node and others were apart, so it may have lost more rumors than it has \

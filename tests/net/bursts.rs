@@ -1,11 +1,13 @@
-//! Tests bursts of rumors between programs with the default limits: at the end of their publisher, and behind a gap.
+//! Tests bursts of rumors between programs: at the end of their publisher, behind a gap, and under flow control.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bruit::net::{Delivery, Handle, Options};
-use bruit::{Class, Config, Order, Params, Profile, Publication, Topic};
+use bruit::testing::Network;
+use bruit::{Class, Config, Limits, Order, Params, Profile, Topic};
 
-use crate::common::real::{defaults, joined, keyed_builder, loopback};
+use crate::common::real::{defaults, io, joined, keyed_builder, loopback};
 use crate::common::waiting::{PATIENCE, until};
 
 fn start(name: &str, seeds: &[SocketAddr], config: &Config, options: Options) -> Handle {
@@ -33,7 +35,7 @@ fn expect(node: &Handle, sequences: std::ops::RangeInclusive<u64>) {
 }
 
 fn publish(node: &Handle, count: usize) {
-    (0..count).for_each(|_| node.try_publish(Topic::new("t"), Class::Normal, &[0; 64]).expect("room"));
+    (0..count).for_each(|_| _ = node.try_publish(Topic::new("t"), Class::Normal, &[0; 64]).expect("room"));
 }
 
 fn roomy() -> Options {
@@ -54,10 +56,46 @@ fn rumors_behind_a_gap_wait_for_the_reader() {
     let [a, b] = pair(&Config::new(Profile::Lan), &Options { rumors: 8, ..roomy() });
     // The bulk rumor waits for a gossip round, so the urgent ones overtake it.
     let classes = [Class::Bulk].into_iter().chain([Class::Urgent; 200]);
-    let burst: Vec<_> = classes.map(|class| Publication { topic: Topic::new("t"), class, payload: &[0; 64] }).collect();
-    assert!(a.publish_all(&burst).iter().all(Result::is_ok));
+    classes.for_each(|class| _ = a.publish(Topic::new("t"), class, &[0; 64]).expect("a member publishes"));
     until("all are released", || b.stats().counters.contains(&("rumors_delivered", 202)));
     expect(&b, 2..=202);
+}
+
+#[test]
+fn a_fast_stream_waits_for_the_repair_of_its_losses() {
+    const COUNT: u64 = 6_000;
+    let network = Network::new();
+    // The store turns over many times in a round trip. The long interval gives a busy machine time to answer.
+    let config = Config { gossip_interval: Duration::from_millis(500), ..Config::new(Profile::Lan) };
+    let limits = Limits { rumors: 256, ..Limits::default() };
+    let params = Params::new(&config, &limits).expect("consistent");
+    let [a, b] = ["a", "b"].map(|name| joined(network.builder(name).params(params.clone())));
+    b.subscribe(None, Order::Origin).expect("room");
+    until("both are up", || a.members().len() == 2);
+    a.publish(Topic::new("t"), Class::Urgent, &[0; 64]).expect("room");
+    expect(&b, 1..=1);
+    network.delay(Duration::from_millis(2));
+    network.loss_between("a", "b", 0.01);
+    (0..COUNT).for_each(|_| _ = a.publish(Topic::new("t"), Class::Urgent, &[0; 64]).expect("it waits"));
+    expect(&b, 2..=COUNT + 1);
+}
+
+#[test]
+fn a_paused_member_holds_no_stream_up() {
+    const COUNT: u64 = 12_000;
+    let network = Network::new();
+    // Nobody is declared dead within the test, and a wait for each store's worth of rumors would outlast it.
+    let config = Config { pause_to_forgive: Duration::from_secs(60), ..Config::new(Profile::Lan) };
+    let limits = Limits { rumors: 64, ..Limits::default() };
+    let params = Params::new(&config, &limits).expect("consistent");
+    let [a, _b] = ["a", "b"].map(|name| joined(network.builder(name).params(params.clone())));
+    until("both are up", || a.members().len() == 2);
+    network.pause("b");
+    std::thread::scope(|scope| {
+        scope.spawn(|| (0..COUNT).all(|_| a.publish(Topic::new("t"), Class::Urgent, b"x").is_ok()));
+        until("all are published", || io(&a.stats(), "rumors_taken") == COUNT);
+    });
+    network.resume("b");
 }
 
 #[test]

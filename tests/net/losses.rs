@@ -1,7 +1,7 @@
 //! Tests that the event loop reports what it cannot pass on.
 
-use bruit::net::{Handle, Tap};
-use bruit::{Class, Notice, Topic};
+use bruit::Notice;
+use bruit::net::Tap;
 
 use crate::common::in_memory::in_memory;
 use crate::common::waiting::PATIENCE;
@@ -13,10 +13,6 @@ fn expect_total(total: u64, next: impl Fn() -> Option<Notice>, count_of: impl Fn
         sum += count_of(next().expect("the rest is reported"));
     }
     assert_eq!(sum, total);
-}
-
-fn queue_rumors(node: &Handle, count: u32) {
-    (0..count).for_each(|_| assert_eq!(node.try_publish(Topic::new("t"), Class::Urgent, b"x"), Ok(())));
 }
 
 #[test]
@@ -32,15 +28,4 @@ fn slow_readers_learn_how_many_notices_they_have_lost() {
     };
     expect_total(300, || nodes[0].next_notice(PATIENCE), count_of);
     expect_total(300, || tap.next_notice(PATIENCE), count_of);
-}
-
-#[test]
-fn queued_rumors_that_the_node_refuses_are_reported() {
-    let (_network, nodes) = in_memory(["a"]);
-    let count_of = |notice| if let Notice::RumorsRefused { count } = notice { count } else { 0 };
-    assert_eq!(nodes[0].leave(), Ok(()));
-    for count in [1, 5] {
-        queue_rumors(&nodes[0], count);
-        expect_total(count.into(), || nodes[0].next_notice(PATIENCE), count_of);
-    }
 }

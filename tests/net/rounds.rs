@@ -70,7 +70,7 @@ fn rumors_of_one_batch_are_forwarded_together() {
         }
     }
     for _ in 0..3 {
-        assert_eq!(publisher.try_publish(Topic::from_u64(1), Class::Urgent, b"x"), Ok(()));
+        assert_eq!(publisher.try_publish(Topic::from_u64(1), Class::Urgent, b"x").map(drop), Ok(()));
         round(&mut a, now);
     }
     let (received, sent) = (b.io(0, "received"), b.io(0, "sent"));
@@ -86,7 +86,7 @@ fn publications_of_one_round_share_datagrams() {
     assert_eq!(b.node(0).handle_input(now, subscription), Ok(()));
     let (all, first) = (PUBLICATIONS_PER_ROUND + 10, PUBLICATIONS_PER_ROUND);
     for _ in 0..all {
-        assert_eq!(publisher.try_publish(Topic::from_u64(1), Class::Urgent, b"x"), Ok(()));
+        assert_eq!(publisher.try_publish(Topic::from_u64(1), Class::Urgent, b"x").map(drop), Ok(()));
     }
     let before = a.io(0, "sent");
     round(&mut a, now);
@@ -227,7 +227,7 @@ fn a_snapshot_ends_under_steady_writes_in_bounded_steps() {
 fn a_handover_takes_the_publications_before_it_in_several_rounds() {
     let (mut a, handle, now) = filled(16, None);
     for _ in 0..2_000 {
-        assert_eq!(handle.try_publish(Topic::from_u64(1), Class::Urgent, b"x"), Ok(()));
+        assert_eq!(handle.try_publish(Topic::from_u64(1), Class::Urgent, b"x").map(drop), Ok(()));
     }
     std::thread::scope(|scope| {
         let caller = scope.spawn(|| handle.hand_over(Duration::from_secs(60)));
@@ -257,7 +257,7 @@ fn a_failed_handover_does_not_prevent_that_of_a_later_leave() {
 #[test]
 fn publications_that_wait_when_the_node_ends_count_as_unsent() {
     let (mut a, handle, now) = filled(16, None);
-    (0..2_000).for_each(|_| assert_eq!(handle.try_publish(Topic::from_u64(1), Class::Urgent, b"x"), Ok(())));
+    (0..2_000).for_each(|_| assert_eq!(handle.try_publish(Topic::from_u64(1), Class::Urgent, b"x").map(drop), Ok(())));
     handle.stop();
     round(&mut a, now);
     assert!(handle.wait_stopped(PATIENCE));

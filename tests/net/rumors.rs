@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use bruit::net::{CommandError, Delivery, Handle, Loop, Options, Rumor};
 use bruit::wire::{Kind, State};
-use bruit::{Class, Config, Event, Limits, NodeId, Order, Params, Profile, Publication, Refusal, RumorId, Topic};
+use bruit::{Class, Config, Event, Limits, NodeId, Order, Params, Phase, Profile, Refusal, RumorId, Topic};
 
 use crate::common::params::params_with;
 use crate::common::real::{fresh_identity, io, loopback, on_loopback, until_all_see, up};
@@ -99,8 +99,8 @@ fn refused_publications_say_why() {
     assert_eq!(waits.publish(topic, Class::Urgent, &long), refused(Refusal::PayloadTooLong { got, max }));
     let too_long = CommandError::Refused(Refusal::PayloadTooLong { got, max });
     assert_eq!(waits.try_publish(topic, Class::Urgent, &long), Err(too_long));
-    assert_eq!(waits.try_publish(topic, Class::Urgent, b"x"), Ok(()));
-    until("what nobody waits for is counted", || io(&waits.stats(), "rumors_refused") == 2);
+    until("it is joining", || waits.phase() == Phase::Joining);
+    assert_eq!(waits.try_publish(topic, Class::Urgent, b"x"), refused(Refusal::NotJoined));
     waits.stop();
     assert!(waits.wait_stopped(PATIENCE));
     assert_eq!(waits.publish(topic, Class::Urgent, b"x"), Err(CommandError::Stopped));
@@ -113,14 +113,16 @@ fn a_full_queue_refuses_publications() {
     let topic = Topic::new("t");
     let (looped, a) = looped("a", &[], &Options { publications: 3, ..on_loopback() });
     for _ in 0..3 {
-        assert_eq!(a.try_publish(topic, Class::Normal, b"x"), Ok(()));
+        assert_eq!(a.try_publish(topic, Class::Normal, b"x").map(drop), Ok(()));
     }
     assert_eq!(a.try_publish(topic, Class::Normal, b"x"), Err(CommandError::QueueFull));
-    assert_eq!(a.publish(topic, Class::Normal, b"x"), Err(CommandError::QueueFull));
+    assert_eq!(a.publish(topic, Class::Normal, b"x"), Err(CommandError::NoAnswer));
     std::thread::spawn(move || looped.run().expect("the selector works"));
     until("the founder publishes what waits", || io(&a.stats(), "rumors_taken") == 3);
     assert_eq!(a.publish(topic, Class::Normal, b"x").map(|id| id.sequence), Ok(4));
-    assert_eq!(io(&a.stats(), "rumors_refused"), 0);
+    a.leave().expect("it is a member");
+    until("it has left", || a.phase() == Phase::Left);
+    assert_eq!(a.publish(topic, Class::Normal, b"x"), Err(CommandError::Refused(Refusal::NotRunning)));
 }
 
 #[test]
@@ -130,8 +132,7 @@ fn batches_of_any_length_wake_the_event_loop() {
     b.subscribe(Some(topic), Order::Origin).expect("room");
     // The event loop takes 256 publications in a round.
     for len in [1, 255, 256, 257] {
-        let all = vec![Publication { topic, class: Class::Urgent, payload: b"x" }; len];
-        let ids: Vec<_> = a.publish_all(&all).into_iter().map(|id| id.expect("published")).collect();
+        let ids: Vec<_> = (0..len).map(|_| a.publish(topic, Class::Urgent, b"x").expect("published")).collect();
         let (mut read, mut spare) = (Vec::new(), Vec::with_capacity(8));
         let memory = spare.as_ptr();
         until("all rumors are read", || {
@@ -152,33 +153,53 @@ fn batches_may_exceed_the_queue() {
     b.subscribe(Some(topic), Order::Origin).expect("room");
     let too_long = [0; PAYLOAD_MAX as usize + 1];
     let payloads: Vec<&[u8]> = (0..20).map(|n| if n == 7 { &too_long[..] } else { b"x" }).collect();
-    let of = |payload| Publication { topic, class: Class::Normal, payload };
-    let all: Vec<_> = payloads.into_iter().map(of).collect();
-    let sequences: Vec<_> = a.publish_all(&all).into_iter().map(|id| id.map(|id| id.sequence)).collect();
+    let sequences: Vec<_> =
+        payloads.iter().map(|it| a.publish(topic, Class::Normal, it).map(|id| id.sequence)).collect();
     let (got, max) = (too_long.len(), PAYLOAD_MAX as usize);
     let refused = Err(CommandError::Refused(Refusal::PayloadTooLong { got, max }));
     let expected: Vec<_> = (1..8).map(Ok).chain([refused]).chain((8..20).map(Ok)).collect();
     assert_eq!(sequences, expected);
     assert_eq!([(); 19].map(|()| next_rumor(&b).id.sequence).to_vec(), (1..20).collect::<Vec<u64>>());
-    a.stop();
-    assert!(a.wait_stopped(PATIENCE));
-    assert_eq!(a.publish_all(&all[..2]), [Err(CommandError::Stopped), Err(CommandError::Stopped)]);
-    assert_eq!(a.publish_all(&[]), []);
 }
 
 #[test]
-fn full_nodes_let_no_rumor_overtake_another() {
-    let [a, _b] = with_options([on_loopback(), on_loopback()]);
-    // A bulk rumor evicts none that is still queued, whereas an urgent one may.
-    let of =
-        |n: usize| Publication { topic: Topic::new("t"), class: [Class::Bulk, Class::Urgent][n % 2], payload: b"x" };
-    let all: Vec<_> = (0..100_000).map(of).collect();
-    let results = a.publish_until_full(&all);
-    let published = results.iter().take_while(|result| result.is_ok()).count();
-    let is_full = |result: &Result<_, _>| matches!(result, Err(CommandError::Refused(Refusal::RumorsWait { .. })));
-    assert!(published > 0 && published < all.len() && results[published..].iter().all(is_full), "{published}");
-    until("the published ones are counted", || io(&a.stats(), "rumors_taken") == published as u64);
-    assert_eq!(io(&a.stats(), "rumors_refused"), 0);
+fn publishers_that_are_too_fast_wait_and_lose_nothing() {
+    const EACH: u64 = 6_000;
+    let [a, b] = with_options([on_loopback(), Options { rumors: 1 << 15, ..on_loopback() }]);
+    let topic = Topic::new("t");
+    b.subscribe(Some(topic), Order::Origin).expect("room");
+    a.publish(topic, Class::Urgent, b"").expect("a member publishes");
+    assert_eq!(next_rumor(&b).id.sequence, 1);
+    // A bulk rumor evicts none that is still queued, so the node is soon without room.
+    let publish = |class: Class| {
+        let payloads = (0..EACH).map(|nth| [nth.to_le_bytes(), [class as u8; 8]].concat());
+        payloads.map(|payload| (a.publish(topic, class, &payload).expect("it waits"), payload)).collect::<Vec<_>>()
+    };
+    let mut published = std::thread::scope(|scope| {
+        let threads = [Class::Bulk, Class::Urgent].map(|class| scope.spawn(move || publish(class)));
+        threads.map(|thread| thread.join().expect("no panic")).concat()
+    });
+    published.sort_by_key(|(id, _)| id.sequence);
+    until("the node has taken all", || io(&a.stats(), "rumors_taken") == 2 * EACH + 1);
+    let mut published = published.into_iter().peekable();
+    while let Some((id, _)) = published.peek() {
+        match next(&b) {
+            Delivery::Rumor(rumor) => assert_eq!(Some((rumor.id, rumor.payload)), published.next()),
+            other => panic!("{id} was to come: {other:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_rumor_leaves_even_if_the_node_is_stopped_at_once() {
+    for _ in 0..10 {
+        let [a, b] = with_options([on_loopback(), on_loopback()]);
+        b.subscribe(None, Order::Arrival).expect("room");
+        assert!(b.wait_ready(PATIENCE));
+        let id = a.publish(Topic::new("t"), Class::Urgent, b"last").expect("a member publishes");
+        a.stop();
+        assert_eq!(next_rumor(&b).id, id);
+    }
 }
 
 #[test]
@@ -272,7 +293,7 @@ fn a_sleeping_reader_harms_no_member() {
 #[test]
 fn memory_for_rumors_is_declared() {
     let bytes = |options: &Options| looped("a", &[], options).1.info().memory_bytes;
-    let (few, more) = (on_loopback(), Options { rumors: 1_024 + 100, publications: 256 + 10, ..on_loopback() });
+    let (few, more) = (on_loopback(), Options { rumors: 8_192 + 100, publications: 256 + 10, ..on_loopback() });
     let grown = bytes(&more) - bytes(&few);
     assert!((110 * PAYLOAD_MAX as usize..110 * (PAYLOAD_MAX as usize + 200)).contains(&grown), "{grown}");
 }

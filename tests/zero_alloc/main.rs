@@ -3,6 +3,7 @@
 //! These tests share one allocator. Each counts only the allocations of its own threads, so they can run at the same time.
 
 mod aggregate;
+mod callers;
 #[path = "../common/mod.rs"]
 mod common;
 mod forge;

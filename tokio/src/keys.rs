@@ -10,7 +10,7 @@ use crate::views::{Views, Watch};
 
 /// # Views, attributes and shared keys
 ///
-/// Reads do not wait. A write returns when this node has stored it and its views show it. The writes
+/// A write returns when this node has stored it, and each later read shows it; see [`Handle::view`]. The writes
 /// through one clone are made in the order of their calls, also if a future is dropped before its end.
 impl Node {
     /// Returns the usable members with their tags and attributes, and the shared keys; see [`Handle::view`].

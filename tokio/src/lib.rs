@@ -116,7 +116,8 @@ type NextItem = Pin<Box<dyn Future<Output = Option<Incoming>> + Send>>;
 
 impl Clone for Node {
     fn clone(&self) -> Self {
-        Self::with_signal(self.handle.clone(), Arc::clone(&self.signal))
+        let (signal, handle) = (Arc::clone(&self.signal), self.handle.clone());
+        Self { streamed: Mutex::new(None), writes: self.writes.share(), signal, handle }
     }
 }
 
@@ -182,7 +183,7 @@ impl Node {
     }
 
     fn with_signal(handle: Handle, signal: Arc<Signal>) -> Self {
-        Self { streamed: Mutex::new(None), writes: WriteQueue::default(), signal, handle }
+        Self { streamed: Mutex::new(None), writes: WriteQueue::new(), signal, handle }
     }
 
     /// Returns the handle, whose calls block the thread. Calls that only read, such as [`Handle::members`], are quick.
@@ -256,8 +257,8 @@ impl Node {
         }
     }
 
-    /// Publishes a rumor to all members that have subscribed to the topic. Returns its id when the node has accepted
-    /// it. [`Handle::try_publish`] does not wait for that, and so suits many rumors a second.
+    /// Publishes a rumor to all members that have subscribed to the topic. Returns its id. It only queues the
+    /// rumor, and waits if rumors come faster than the node can send them.
     ///
     /// # Errors
     /// As [`Handle::publish`].
@@ -265,9 +266,17 @@ impl Node {
         &self,
         topic: Topic,
         class: Class,
-        payload: impl Into<Vec<u8>>,
+        payload: impl AsRef<[u8]>,
     ) -> Result<RumorId, CommandError> {
-        let payload = payload.into();
+        if self.writes.is_idle() && self.handle.phase() == Phase::Joined {
+            let result = self.handle.try_publish(topic, class, payload.as_ref());
+            if result != Err(CommandError::QueueFull) {
+                // Let other tasks run from time to time.
+                coop::consume_budget().await;
+                return result;
+            }
+        }
+        let payload = payload.as_ref().to_vec();
         self.call_in_order(move |node| node.publish(topic, class, &payload)).await
     }
 
@@ -297,7 +306,7 @@ impl Node {
         blocking(move || ask(&handle)).await
     }
 
-    /// Like [`Node::call`], but begins only when the previous such call of this clone has ended. A call goes on if its
+    /// Like [`Node::call`], but begins only when the previous such call has ended. A call goes on if its
     /// future is dropped, and must not overtake the next one then.
     async fn call_in_order<T: Send + 'static>(&self, write: impl FnOnce(&Handle) -> T + Send + 'static) -> T {
         let handle = self.handle.clone();
@@ -381,6 +390,29 @@ mod tests {
             drop(release);
             timeout(PATIENCE, node.call_in_order(|_| ())).await.expect("all writes end");
             assert!(made.try_iter().eq(0..WRITES));
+        });
+    }
+
+    #[test]
+    fn writes_wait_for_no_blocking_work() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build();
+        runtime.expect("a runtime").block_on(async {
+            let network = Network::new();
+            let node = start(network.builder("a")).await.expect("it starts");
+            assert!(node.joined().await);
+            let (release, held) = mpsc::channel::<()>();
+            spawn_blocking(move || held.recv());
+            let mut tasks = tokio::task::JoinSet::new();
+            for node in std::iter::repeat_n(node.clone(), 300) {
+                tasks.spawn(async move {
+                    node.add("hits", 1).await?;
+                    node.publish(Topic::new("t"), Class::Urgent, "x").await
+                });
+            }
+            let results = timeout(PATIENCE, tasks.join_all()).await.expect("they need no thread of the runtime");
+            assert!(results.iter().all(Result::is_ok));
+            assert_eq!(node.get("hits").and_then(|hits| hits.parse()), Some(300));
+            drop(release);
         });
     }
 

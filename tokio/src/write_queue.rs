@@ -1,59 +1,55 @@
-//! Runs blocking writes one after the other, on the runtime's threads for blocking work.
+//! Runs the blocking writes of all clones of a node one after the other, on one thread.
 //!
-//! These threads are few, and files and DNS need them too. So a write waits for its turn in a queue, and never on a
-//! thread: the first thread that finds the queue unserved runs all writes in it.
+//! The runtime's threads for blocking work are few, and files and DNS need them too. So a write takes none of them.
 
-use std::collections::VecDeque;
-use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, LazyLock};
+use std::thread;
 
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 
 type Write = Box<dyn FnOnce() + Send>;
 
-/// The writes that wait for their turn.
-#[derive(Clone, Default)]
-pub(crate) struct WriteQueue(Arc<Mutex<State>>);
+/// The end of the queue that one clone of a node has.
+pub(crate) struct WriteQueue {
+    /// The thread begins with the first write, and ends after the last clone.
+    thread: Arc<LazyLock<Sender<Write>>>,
+    /// Each write of this clone holds a reference until it has ended.
+    unfinished: Arc<()>,
+}
 
-#[derive(Default)]
-struct State {
-    waiting: VecDeque<Write>,
-    /// Whether a thread is running the writes. Only that thread sets it, since a runtime that ends drops the work that
-    /// it has not begun.
-    is_served: bool,
+fn start_thread() -> Sender<Write> {
+    let (sender, writes) = channel::<Write>();
+    let run = move || writes.into_iter().for_each(|write| write());
+    thread::Builder::new().name("bruit-writes".to_owned()).spawn(run).expect("the system has a thread to give");
+    sender
 }
 
 impl WriteQueue {
+    pub(crate) fn new() -> Self {
+        Self { thread: Arc::new(LazyLock::new(start_thread)), unfinished: Arc::default() }
+    }
+
+    /// Returns the end for another clone.
+    pub(crate) fn share(&self) -> Self {
+        Self { thread: Arc::clone(&self.thread), unfinished: Arc::default() }
+    }
+
+    /// Whether all writes of this clone have ended, so that a call can go to the node directly.
+    pub(crate) fn is_idle(&self) -> bool {
+        Arc::strong_count(&self.unfinished) == 1
+    }
+
     /// Runs `write` when all earlier ones have ended. After the first poll, it needs this future no more.
     pub(crate) async fn run<T: Send + 'static>(&self, write: impl FnOnce() -> T + Send + 'static) -> T {
-        let (sender, outcome) = oneshot::channel();
-        self.lock().waiting.push_back(Box::new(move || drop(sender.send(catch_unwind(AssertUnwindSafe(write))))));
-        let queue = self.clone();
-        spawn_blocking(move || queue.serve());
+        let ((sender, outcome), unfinished) = (oneshot::channel(), Arc::clone(&self.unfinished));
+        let write = move || {
+            let result = catch_unwind(AssertUnwindSafe(write));
+            drop(unfinished);
+            drop(sender.send(result));
+        };
+        self.thread.send(Box::new(write)).expect("the thread outlives the queue");
         outcome.await.expect("the queue keeps a write until it has run").unwrap_or_else(|panic| resume_unwind(panic))
-    }
-
-    /// Runs writes until none waits. Returns at once if another thread does so.
-    fn serve(&self) {
-        if mem::replace(&mut self.lock().is_served, true) {
-            return;
-        }
-        while let Some(write) = self.take_next() {
-            write();
-        }
-    }
-
-    /// Takes the next write, or ends the service under the same lock, so that no write is left behind.
-    fn take_next(&self) -> Option<Write> {
-        let mut state = self.lock();
-        let write = state.waiting.pop_front();
-        state.is_served = write.is_some();
-        write
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

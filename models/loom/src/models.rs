@@ -154,7 +154,7 @@ fn wake_flag_leaves_no_item_behind() {
 fn queue_passes_each_payload_whole() {
     let shared = Arc::new((Queue::new(1), Payloads::new(1, 1)));
     let send =
-        |n: u8| spawn(&shared, move |(queue, payloads)| queue.push(|slot| (n, payloads.put(slot, &[n]))).map(|()| n));
+        |n: u8| spawn(&shared, move |(queue, payloads)| queue.push(|slot| (n, payloads.put(slot, &[n]))).map(|_| n));
     let pop = || {
         shared.0.pop_with(|slot, (n, _)| {
             let mut payload = [0];

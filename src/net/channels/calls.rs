@@ -89,6 +89,15 @@ fn locked<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Calls of one kind that have returned. Their memory serves the next ones.
+pub(crate) struct Spares<J>(Mutex<Vec<Arc<Call<J>>>>);
+
+impl<J> Default for Spares<J> {
+    fn default() -> Self {
+        Self(ready_mutex(Vec::new()))
+    }
+}
+
 /// The callers' end of a queue of calls.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
@@ -158,6 +167,28 @@ impl Caller {
         });
         self.lent.free_when_returned(call);
         result
+    }
+
+    /// Runs a job in the event loop, without allocating if there is a spare one. `fill` gives it its arguments, and `take` reads
+    /// its result.
+    pub(crate) fn call_reusing<J: AnyJob + Default + 'static, R>(
+        &self,
+        spares: &Spares<J>,
+        fill: impl FnOnce(&mut J),
+        take: impl FnOnce(&J) -> R,
+    ) -> Result<R, CommandError> {
+        let spare = locked(&spares.0).pop();
+        let call = spare.unwrap_or_else(|| {
+            let call = Arc::new(Call { answered: Mailbox::new(1), job: ready_mutex(J::default()) });
+            self.lent.free_when_returned(Arc::clone(&call) as _);
+            call
+        });
+        fill(&mut locked(&call.job));
+        // After an error the loop may still run the call, so it does not become a spare.
+        self.send_and_wait(&(Arc::clone(&call) as _))?;
+        let result = take(&locked(&call.job));
+        locked(&spares.0).push(call);
+        Ok(result)
     }
 
     /// Like [`Caller::call`], for work that the node may refuse.

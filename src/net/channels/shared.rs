@@ -158,7 +158,7 @@ impl Shared {
     /// Puts a request into a queue to the event loop, and wakes the loop. Waits for room unless the loop hangs.
     pub(crate) fn send<T: Clone>(&self, queue: &Queue<T>, request: &T) -> Result<(), CommandError> {
         let push = || match queue.push(|_| request.clone()) {
-            Ok(()) => Some(Ok(())),
+            Ok(_) => Some(Ok(())),
             Err(Rejected::Closed) => Some(Err(CommandError::Stopped)),
             Err(Rejected::Full) => None,
         };

@@ -58,9 +58,14 @@ impl Requests {
 
     /// Asks for a batch even if nothing has changed. Returns the number that [`Batch::request`] will reach.
     pub(crate) fn ask(&self, shared: &Shared) -> u64 {
-        let number = self.last.fetch_add(1, SeqCst) + 1;
+        let number = self.ask_in_round();
         shared.wake();
         number
+    }
+
+    /// Like [`Requests::ask`], for a call that the event loop is running.
+    pub(crate) fn ask_in_round(&self) -> u64 {
+        self.last.fetch_add(1, SeqCst) + 1
     }
 }
 
@@ -179,6 +184,11 @@ impl FeedWriter {
         if core::mem::replace(&mut self.member_hashes[at as usize], hash) != hash {
             self.changed_members.insert(MemberSlot::new(at));
         }
+    }
+
+    /// Whether a request has not been answered by a last batch yet.
+    pub(crate) fn is_asked(&self) -> bool {
+        self.requests.last.load(SeqCst) != self.answered || !self.was_last
     }
 
     /// Copies some changes into the batch, if the thread has lent one, and returns it if it is full or complete. Call this

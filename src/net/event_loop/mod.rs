@@ -98,6 +98,8 @@ pub struct Loop {
     processor_time: ProcessorTime,
     buffers: Buffers,
     spin: Span,
+    /// The time up to which a node expects a further call.
+    awake_until: Instant,
     /// The nodes by slot; `None` for a node that has ended.
     endpoints: Vec<Option<Endpoint>>,
     running: usize,
@@ -176,6 +178,7 @@ impl Loop {
             processor_time: ProcessorTime::default(),
             buffers: Buffers::none(),
             spin: Span::ZERO,
+            awake_until: Instant::ZERO,
             endpoints: Vec::new(),
             running: 0,
             deadlines: Deadlines::new(0),
@@ -366,6 +369,7 @@ impl Loop {
             debug_assert_eq!(self.running, self.endpoints.iter().flatten().count());
             return now;
         }
+        self.awake_until = self.awake_until.max(endpoint.series.awake_until);
         if let Some(poll) = &self.poll {
             endpoint.watch_for_room(poll.registry(), Token(slot), now);
         }
@@ -406,17 +410,18 @@ impl Loop {
             return self.select(Some(Duration::ZERO));
         }
         let deadline = self.deadlines.first().map(|(at, _)| at);
-        let now = if self.spin == Span::ZERO { now } else { self.spin(now, deadline)? };
+        let now = self.spin(now, deadline)?;
         if !self.due.is_empty() {
             return Ok(now);
         }
         self.select(deadline.map(|at| at.since(now).into()))
     }
 
-    /// Busy-polls the sockets until a node has something to do or the configured time is
+    /// Busy-polls the sockets until a node has something to do, or the configured time and that of a series of calls are
     /// over. Returns the present time.
     fn spin(&mut self, began: Instant, deadline: Option<Instant>) -> io::Result<Instant> {
-        let until = deadline.map_or(began + self.spin, |at| at.min(began + self.spin));
+        let until = self.awake_until.max(began + self.spin);
+        let until = deadline.map_or(until, |at| at.min(until));
         let mut now = began;
         while now < until && self.due.is_empty() {
             // If another thread waits for this core, let it run. It may be the thread that reads the rumors of this

@@ -108,13 +108,20 @@ impl Handle {
     /// If several handles read events, each event goes to only one of them.
     #[must_use]
     pub fn next_event(&self, timeout: Duration) -> Option<Event> {
-        take_within(&self.0.events, timeout).ok()
+        take_within(&self.0.events, timeout).ok().inspect(|event| self.note_event(event))
     }
 
     /// Returns the next event if one is waiting, and `None` otherwise.
     #[must_use]
     pub fn try_event(&self) -> Option<Event> {
-        self.0.events.try_take().ok()
+        self.next_event(Duration::ZERO)
+    }
+
+    /// Makes the next view show the member that an event is about.
+    fn note_event(&self, event: &Event) {
+        if event.member().is_some() {
+            self.0.viewer.note_change();
+        }
     }
 
     /// Returns the next notice, which is a condition that an operator may have to act on. Waits up to `timeout` for it.
@@ -179,7 +186,7 @@ impl Handle {
     fn take_from(&self, kind: u8, spare: &mut Vec<u8>) -> Result<Incoming, NoItem> {
         let inner = &*self.0;
         let incoming = match kind {
-            0 => inner.events.try_take().map(Incoming::Event),
+            0 => inner.events.try_take().inspect(|event| self.note_event(event)).map(Incoming::Event),
             1 => inner.notices.try_take().map(Incoming::Notice),
             2 => inner.changes.try_take().map(Incoming::Change),
             _ => self.let_reread(inner.rumors().try_read(spare)).map(Incoming::Delivery),

@@ -1,17 +1,20 @@
 //! The calls with which a program reads and writes replicated state through its [`Handle`].
 
 use core::time::Duration;
+use std::sync::Arc;
 
 use super::{Handle, reads};
 use crate::averaging::{Aggregate, Estimate};
 use crate::events::StateRef;
+use crate::net::channels::calls::{AnyJob, Turn};
+use crate::net::channels::view_feed::Requests;
 use crate::net::error::CommandError;
 use crate::net::values::keys::{Change, SharedKey, Value};
 use crate::net::values::stats::{Suspicion, Zone};
 use crate::net::wakeups::reader_backoff::take_within;
 use crate::node::Input;
 use crate::state::{SharedOp, SharedWrite, Write};
-use crate::types::{NodeId, Span};
+use crate::types::{NodeId, Refusal, Span};
 
 /// # Replicated state in detail, aggregates, zones and suspicions
 impl Handle {
@@ -40,7 +43,7 @@ impl Handle {
     /// When the node refuses the write, for example because it does not get [ready](Handle::wait_ready) in time, or the
     /// event loop does not accept or answer the request.
     pub fn write_shared(&self, write: &SharedWrite<'_>) -> Result<(), CommandError> {
-        self.update_shared(write, None, false)
+        self.pass_shared_write(write, None, false)
     }
 
     /// Writes a shared key that expires. Returns when this node has stored the write. See
@@ -49,7 +52,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the write, or the event loop does not accept or answer the request.
     pub fn write_shared_with_ttl(&self, write: &SharedWrite<'_>, ttl: Span) -> Result<(), CommandError> {
-        self.update_shared(write, Some(ttl), false)
+        self.pass_shared_write(write, Some(ttl), false)
     }
 
     /// Adds a value to a shared key without replacing its present values, as a concurrent writer would. See
@@ -58,7 +61,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the write, or the event loop does not accept or answer the request.
     pub fn write_shared_beside(&self, write: &SharedWrite<'_>, ttl: Option<Span>) -> Result<(), CommandError> {
-        self.update_shared(write, ttl, true)
+        self.pass_shared_write(write, ttl, true)
     }
 
     /// Returns the status of the compaction (*folding*) of shared keys. See [`Node::folding`](crate::Node::folding).
@@ -220,11 +223,8 @@ impl Handle {
         take_within(&self.0.changes, timeout).ok()
     }
 
-    fn update_shared(&self, write: &SharedWrite<'_>, ttl: Option<Span>, is_beside: bool) -> Result<(), CommandError> {
-        self.pass_shared_write(write, ttl, is_beside).inspect(|()| self.0.viewer.catch_up_with(write.key))
-    }
-
-    /// Passes the write of a shared key to the event loop. A write without a wall time gets the present one.
+    /// Passes the write of a shared key to the event loop, and lets all later views show it. A write without a wall time gets
+    /// the present one.
     pub(super) fn pass_shared_write(
         &self,
         write: &SharedWrite<'_>,
@@ -232,28 +232,59 @@ impl Handle {
         is_beside: bool,
     ) -> Result<(), CommandError> {
         self.let_get_ready();
-        let SharedWrite { key, op, rule, class, wall_ms } = *write;
-        let (key, mut bytes) = (key.to_vec(), Vec::new());
-        let op = replace_bytes(op, |borrowed| {
-            bytes = borrowed.to_vec();
-            &[]
-        });
         let host_ms = crate::net::wall_clock::wall_ms();
-        let wall_ms = if wall_ms == 0 { host_ms } else { wall_ms };
-        let done = self.0.state.call(move |turn| {
-            let write = SharedWrite { key: &key, op: replace_bytes(op, |_| &bytes), rule, class, wall_ms };
-            turn.node.set_wall_clock(host_ms);
-            Some(match (ttl, write.op) {
-                (None, SharedOp::Remove(element)) if turn.node.has_many_additions(&key, element) => return None,
-                _ if is_beside => turn.node.write_shared_beside(turn.now, &write, ttl),
-                (Some(ttl), _) => turn.node.write_shared_with_ttl(turn.now, &write, ttl),
-                (None, _) => turn.input(Input::WriteShared(write)),
-            })
-        })?;
+        let wall_ms = if write.wall_ms == 0 { host_ms } else { write.wall_ms };
+        let fill = |job: &mut SharedJob| {
+            write.key.clone_into(&mut job.key);
+            let op = replace_bytes(write.op, |bytes| {
+                bytes.clone_into(&mut job.bytes);
+                &[]
+            });
+            job.write = Some(SharedWrite { key: &[], op, rule: write.rule, class: write.class, wall_ms });
+            (job.ttl, job.is_beside, job.host_ms) = (ttl, is_beside, host_ms);
+            job.views = self.0.viewer.requests_for_write(write.key);
+        };
+        let (done, request) = self.0.state.call_reusing(&self.0.shared_jobs, fill, |job| (job.done, job.request))?;
+        request.map_or_else(|| self.0.viewer.note_change(), |request| self.0.viewer.wait_for(request));
         match (done, write.op) {
-            (None, SharedOp::Remove(element)) => self.remove_in_steps(&SharedWrite { wall_ms, ..*write }, element),
+            (None, SharedOp::Remove(element)) => self
+                .remove_in_steps(&SharedWrite { wall_ms, ..*write }, element)
+                .inspect(|()| self.0.viewer.show_write()),
             (done, _) => done.unwrap_or(Ok(())).map_err(CommandError::Refused),
         }
+    }
+}
+
+/// The write of a shared key on its way through the event loop.
+#[derive(Default)]
+pub(super) struct SharedJob {
+    /// The write without its key and its value or element, which are in the next two fields.
+    write: Option<SharedWrite<'static>>,
+    key: Vec<u8>,
+    bytes: Vec<u8>,
+    ttl: Option<Span>,
+    is_beside: bool,
+    host_ms: u64,
+    /// The result, or `None` for a removal that needs steps.
+    done: Option<Result<(), Refusal>>,
+    /// The requests for views, if the writer waits for a view, and the number of its request.
+    views: Option<Arc<Requests>>,
+    request: Option<u64>,
+}
+
+impl AnyJob for SharedJob {
+    fn run(&mut self, turn: &mut Turn<'_>) -> bool {
+        let Some(write) = self.write else { return true };
+        let write = SharedWrite { key: &self.key, op: replace_bytes(write.op, |_| &self.bytes), ..write };
+        turn.node.set_wall_clock(self.host_ms);
+        self.done = match (self.ttl, write.op) {
+            (None, SharedOp::Remove(element)) if turn.node.has_many_additions(write.key, element) => None,
+            _ if self.is_beside => Some(turn.node.write_shared_beside(turn.now, &write, self.ttl)),
+            (Some(ttl), _) => Some(turn.node.write_shared_with_ttl(turn.now, &write, ttl)),
+            (None, _) => Some(turn.input(Input::WriteShared(write))),
+        };
+        self.request = self.views.as_deref().map(Requests::ask_in_round);
+        true
     }
 }
 

@@ -160,6 +160,7 @@ impl Handle {
     /// Returns before the loop has closed the socket. [`Handle::wait_stopped`] waits for that, and so does a
     /// [`start`](crate::net::start) on the same port.
     pub fn stop(&self) {
+        self.0.viewer.catch_up_before_end();
         ending::stop(&self.0.shared);
     }
 
@@ -182,6 +183,7 @@ impl Handle {
     pub fn shutdown(&self, timeout: Duration) -> Shutdown {
         let shared = &self.0.shared;
         let began = std::time::Instant::now();
+        self.0.viewer.catch_up_before_end();
         hand_over(shared, timeout / 2);
         ending::leave(shared);
         if !shared.wait_stopped(timeout.saturating_sub(began.elapsed())) {

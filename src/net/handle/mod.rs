@@ -33,7 +33,7 @@ use core::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::events::{Event, Notice};
-use crate::net::channels::calls::{Caller, Work};
+use crate::net::channels::calls::{Caller, Spares, Work};
 use crate::net::channels::deliveries::Reader;
 use crate::net::channels::ending;
 use crate::net::channels::publications::Publisher;
@@ -115,6 +115,7 @@ pub(crate) struct Inner {
     pub commands: Caller,
     /// Makes the calls that read the node or write keys. They have their own queue, so that many of them delay no command.
     pub state: Caller,
+    shared_jobs: Spares<keys::SharedJob>,
     pub changes: Receiver<Change>,
     pub events: Receiver<Event>,
     pub notices: Receiver<Notice>,
@@ -203,6 +204,7 @@ impl Handle {
             shared,
             commands,
             state,
+            shared_jobs: Spares::default(),
             changes,
             events,
             notices,

@@ -1,127 +1,71 @@
 //! The calls that publish rumors, subscribe to them, and read them.
 
 use core::time::Duration;
-use std::sync::{Arc, OnceLock};
 
 use super::Handle;
-use crate::net::channels::publications::{PUBLICATIONS_PER_ROUND, Reply};
 use crate::net::error::CommandError;
 use crate::net::values::delivery::Delivery;
-use crate::net::wakeups::mailbox::Mailbox;
-use crate::net::wakeups::reader_backoff::poll_until;
 use crate::node::Input;
+use crate::rumors::publish::refusal_in;
 use crate::rumors::{Order, Publication};
-use crate::types::{Class, NodeId, Part, Refusal, RumorId, Topic};
+use crate::types::{Class, NodeId, Part, Phase, Refusal, RumorId, Topic};
 
 /// # Rumors: messages to all members
 impl Handle {
-    /// Publishes a rumor to all members that have subscribed to the topic. Waits until the node has accepted or refused
-    /// the rumor. Returns the id by which the whole cluster knows the rumor.
+    /// Publishes a rumor to all members that have subscribed to the topic. Returns the id by which the whole cluster knows it.
+    ///
+    /// The call only queues the rumor, and allocates no memory. If rumors come faster than the node can send them, it waits
+    /// for room. A node that leaves first sends what is queued.
     ///
     /// # Errors
-    /// When the node refuses the rumor, for example because it has not joined yet (see [`Handle::wait_joined`]), or the
-    /// event loop does not accept or answer the request.
+    /// When the payload is too long, the node has not [joined](Handle::wait_joined) yet or has left, or the event loop hangs.
     pub fn publish(&self, topic: Topic, class: Class, payload: &[u8]) -> Result<RumorId, CommandError> {
-        let reply = Arc::new(Reply { answers: Mailbox::new(1), halt: None });
-        let answer = self.put_when_room(&Publication { topic, class, payload }, &reply).and_then(|()| {
-            self.wake_for_publications();
-            self.0.shared.receive(&reply.answers)
-        });
-        self.0.publisher.free_when_returned(reply);
-        answer?.map_err(CommandError::Refused)
+        let publication = Publication { topic, class, payload };
+        let has_ended = |result: &Result<_, _>| *result != Err(CommandError::QueueFull);
+        let attempt = |timeout| Some(self.publish_within(&publication, timeout)).filter(has_ended);
+        self.0.shared.while_running(attempt).unwrap_or(Err(CommandError::QueueFull))
     }
 
-    /// Publishes several rumors. Like [`Handle::publish`], but waits for the event loop once and not for each rumor.
-    /// Returns one result for each publication, in the order of `publications`.
-    pub fn publish_all(&self, publications: &[Publication<'_>]) -> Vec<Result<RumorId, CommandError>> {
-        self.publish_batch(publications, None)
-    }
-
-    /// Like [`Handle::publish_all`], but stops at the first rumor for which the node has no room. That rumor and the later
-    /// ones get [`Refusal::RumorsWait`], unless they are too long, and do not count as refused. So the caller can try them
-    /// again later, and they keep their order.
-    pub fn publish_until_full(&self, publications: &[Publication<'_>]) -> Vec<Result<RumorId, CommandError>> {
-        self.publish_batch(publications, Some(OnceLock::new()))
-    }
-
-    fn publish_batch(
-        &self,
-        publications: &[Publication<'_>],
-        halt: Option<OnceLock<Refusal>>,
-    ) -> Vec<Result<RumorId, CommandError>> {
-        let reply = Arc::new(Reply { answers: Mailbox::new(publications.len().max(1)), halt });
-        let mut has_timed_out = false;
-        let mut answered = || {
-            // A missing answer is a sign that the event loop hangs. In this case, do not wait for the answers to the
-            // other publications. If an answer still comes, nobody can tell to which publication it belongs, because it
-            // may be the missing one.
-            let answer =
-                if has_timed_out { Err(CommandError::NoAnswer) } else { self.0.shared.receive(&reply.answers) };
-            has_timed_out = answer == Err(CommandError::NoAnswer);
-            answer.and_then(|id| id.map_err(CommandError::Refused))
-        };
-        // `None` stands for a publication whose answer has not been read yet. The answers come in the order of the
-        // publications.
-        let mut results: Vec<Option<Result<RumorId, CommandError>>> = Vec::with_capacity(publications.len());
-        let (mut oldest, mut is_stuck) = (0, false);
-        for publication in publications {
-            let mut queued = self.0.publisher.put(publication, Some(reply.clone()));
-            while queued == Err(CommandError::QueueFull) {
-                self.wake_for_publications();
-                while results.get(oldest).is_some_and(Option::is_some) {
-                    oldest += 1;
-                }
-                let Some(waiting) = results.get_mut(oldest) else {
-                    // The queue is full of the publications of other threads, or the event loop hangs.
-                    if !is_stuck {
-                        queued = self.put_when_room(publication, &reply);
-                        is_stuck = queued == Err(CommandError::QueueFull);
-                    }
-                    break;
-                };
-                *waiting = Some(answered());
-                queued = self.0.publisher.put(publication, Some(reply.clone()));
-            }
-            results.push(queued.err().map(Err));
-            // Wake the event loop only when it has a whole round of work. If it began earlier, it would send the first
-            // rumors in half-empty datagrams.
-            if results.len().is_multiple_of(PUBLICATIONS_PER_ROUND) || results.len() == publications.len() {
-                self.wake_for_publications();
-            }
-        }
-        let results = results.into_iter().map(|result| result.unwrap_or_else(&mut answered)).collect();
-        self.0.publisher.free_when_returned(reply);
-        results
-    }
-
-    /// Publishes a rumor like [`Handle::publish`], but does not wait for the event loop. A rumor that the node refuses
-    /// is reported by [`Notice::RumorsRefused`](crate::Notice::RumorsRefused), and counted as `rumors_refused` in
-    /// [`Stats::io`](crate::net::Stats::io).
+    /// Like [`Handle::publish`], but never waits. If the node has not begun to run yet, it keeps the rumor until it has joined.
     ///
     /// # Errors
-    /// [`CommandError::QueueFull`] when publications come faster than the loop takes them. Also when the payload is too
-    /// long, or the node has ended.
-    pub fn try_publish(&self, topic: Topic, class: Class, payload: &[u8]) -> Result<(), CommandError> {
-        self.0.publisher.put(&Publication { topic, class, payload }, None)?;
-        self.wake_for_publications();
-        Ok(())
+    /// [`CommandError::QueueFull`] when rumors come faster than the node can send them. Otherwise as [`Handle::publish`].
+    pub fn try_publish(&self, topic: Topic, class: Class, payload: &[u8]) -> Result<RumorId, CommandError> {
+        self.publish_within(&Publication { topic, class, payload }, Duration::ZERO)
     }
 
-    /// Queues a publication. Waits for room unless the event loop hangs.
-    fn put_when_room(&self, publication: &Publication<'_>, reply: &Arc<Reply>) -> Result<(), CommandError> {
-        let put = || match self.0.publisher.put(publication, Some(reply.clone())) {
-            Err(CommandError::QueueFull) if self.0.shared.has_stopped() => Some(Err(CommandError::Stopped)),
-            Err(CommandError::QueueFull) => None,
-            queued => Some(queued),
-        };
-        let queued = put().or_else(|| self.0.shared.while_running(|timeout| poll_until(timeout, put)));
-        queued.unwrap_or(Err(CommandError::QueueFull))
-    }
-
-    fn wake_for_publications(&self) {
-        if self.0.publisher.claim_wake_up() {
-            self.0.shared.wake();
+    /// Like [`Handle::publish`], but waits for room only up to `timeout`.
+    ///
+    /// # Errors
+    /// As [`Handle::try_publish`].
+    #[doc(hidden)]
+    pub fn publish_within(&self, publication: &Publication<'_>, timeout: Duration) -> Result<RumorId, CommandError> {
+        let (shared, publisher) = (&*self.0.shared, &self.0.publisher);
+        let (got, max) = (publication.payload.len(), publisher.len_max);
+        if got > max {
+            return Err(CommandError::Refused(Refusal::PayloadTooLong { got, max }));
         }
+        let phase = match shared.vitals.phase() {
+            Phase::Joined => Phase::Joined,
+            _ if shared.has_stopped() => return Err(CommandError::Stopped),
+            // The node may have joined in a round that has not ended, or may found its cluster in its first one.
+            Phase::Idle | Phase::Joining if timeout > Duration::ZERO => {
+                self.0.commands.call(|turn| turn.node.phase())?
+            }
+            Phase::Idle => Phase::Joined,
+            phase @ (Phase::Joining | Phase::Leaving | Phase::Left) => phase,
+        };
+        if phase != Phase::Joined {
+            return Err(CommandError::Refused(refusal_in(phase)));
+        }
+        let sequence = publisher.put(publication, timeout)?;
+        if publisher.claim_wake_up() {
+            shared.wake();
+        }
+        if matches!(shared.vitals.phase(), Phase::Leaving | Phase::Left) && !publisher.is_taken(sequence) {
+            return Err(CommandError::Refused(Refusal::NotRunning));
+        }
+        Ok(RumorId { origin: self.id(), boot: self.boot().tag(), sequence })
     }
 
     /// Subscribes to the rumors of a topic, or of all topics with `None`. Replaces an earlier subscription to the same

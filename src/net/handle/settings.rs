@@ -26,7 +26,7 @@ impl Handle {
     /// # Errors
     /// When the node refuses the tags, or the event loop does not accept or answer the request.
     pub fn set_tags<'a>(&self, tags: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<(), SetTagsError> {
-        self.pass_tags(tags, false).inspect(|()| self.0.viewer.catch_up_if_read())
+        self.pass_tags(tags, false).inspect(|()| self.0.viewer.show_write())
     }
 
     /// Tells a node with a data folder with which tags it will be started next time; see
@@ -89,7 +89,7 @@ impl Handle {
             turn.shared.advertised.set(turn.node.me().addr);
         });
         set.map_err(SetAddrError::Command)?;
-        self.0.viewer.catch_up_if_read();
+        self.0.viewer.show_write();
         Ok(())
     }
 

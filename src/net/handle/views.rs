@@ -15,16 +15,14 @@ use crate::types::{Class, MergeRule, Refusal};
 
 /// # Views, attributes and shared keys
 ///
-/// Keys and values are bytes or texts. A write returns when this node has stored it and its views show it, and then
-/// spreads to all members. A write of a shared key waits a few seconds for a new node to get [ready](Handle::is_ready). Keys that begin with `bruit.` are refused, since bruit uses them for itself.
+/// Keys and values are bytes or texts. A write returns when this node has stored it, and then
+/// spreads to all members. Each view that is read afterwards shows it. A write of a shared key waits a few seconds for a new node to get [ready](Handle::is_ready). Keys that begin with `bruit.` are refused, since bruit uses them for itself.
 impl Handle {
     /// Returns the usable members with their tags and attributes, and the shared keys, as one consistent value.
     ///
-    /// This copies nothing, and does not wait for the event loop. If the loop hangs or has ended, it returns the last
-    /// view. A thread of its own builds the views, so they follow the [events](Handle::next) by a moment.
-    ///
-    /// Only the first call can wait, until the view is built: if no [`Builder`](crate::net::Builder) has started the views, since
-    /// the call then starts that thread, and after writes with [`Handle::write`] and its like.
+    /// This copies nothing. The view shows the program's writes so far, and the members in the [events](Handle::next) that it
+    /// has read. A thread of its own builds the views, so the first call after such an event, or after a series of writes,
+    /// waits a moment. If the event loop hangs, that call returns the last view after a second.
     #[must_use]
     pub fn view(&self) -> View {
         self.0.viewer.view()
@@ -142,7 +140,7 @@ impl Handle {
         let (key, op) = (key.as_ref(), SharedOp::Set(value.as_ref()));
         check_visible(key).map_err(CommandError::Refused)?;
         let write = SharedWrite { key, op, rule: Some(rule), class: Class::Urgent, wall_ms: 0 };
-        self.pass_shared_write(&write, ttl.map(Into::into), false).inspect(|()| self.0.viewer.catch_up())
+        self.pass_shared_write(&write, ttl.map(Into::into), false)
     }
 
     /// Returns the value of a shared key, from the present [view](Handle::view). Does not wait: until the node is
@@ -213,9 +211,8 @@ impl Handle {
         check_visible(key).map_err(CommandError::Refused)?;
         let write = SharedWrite { key, op, rule: None, class, wall_ms: 0 };
         match self.pass_shared_write(&write, None, false) {
-            Ok(()) | Err(CommandError::Refused(Refusal::NoSuchKey)) => self.0.viewer.catch_up(),
-            Err(error) => return Err(error),
+            Err(CommandError::Refused(Refusal::NoSuchKey)) => Ok(()),
+            result => result,
         }
-        Ok(())
     }
 }

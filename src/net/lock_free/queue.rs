@@ -69,7 +69,8 @@ impl<T> Queue<T> {
     }
 
     /// Queues the item that `make` returns. It gets the index of the slot, which is its own until the item is taken.
-    pub(crate) fn push(&self, make: impl FnOnce(usize) -> T) -> Result<(), Rejected> {
+    /// Returns the position of the item.
+    pub(crate) fn push(&self, make: impl FnOnce(usize) -> T) -> Result<u64, Rejected> {
         if self.is_closed.load(Relaxed) {
             return Err(Rejected::Closed);
         }
@@ -86,7 +87,7 @@ impl<T> Queue<T> {
             }
             slot.swap(Some(make(index)));
             slot.turn.store(2 * position + 1, Release);
-            return Ok(());
+            return Ok(position);
         }
     }
 
@@ -156,9 +157,16 @@ impl<T> Deref for Outlet<T> {
     }
 }
 
+impl<T> Outlet<T> {
+    /// Rejects all further items.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Relaxed);
+    }
+}
+
 impl<T> Drop for Outlet<T> {
     fn drop(&mut self) {
-        self.is_closed.store(true, Relaxed);
+        self.close();
         while self.pop().is_some() {}
     }
 }
@@ -191,12 +199,12 @@ mod tests {
     fn nobody_waits_for_a_thread_in_the_middle_of_a_slot() {
         let queue = Queue::new(2);
         let slow_sender = |_| {
-            assert_eq!(queue.push(|_| "second"), Ok(()));
+            assert_eq!(queue.push(|_| "second").map(drop), Ok(()));
             assert!(queue.is_empty() && queue.pop().is_none());
             "first"
         };
-        assert_eq!(queue.push(slow_sender), Ok(()));
-        let slow_receiver = |_, item| (item, queue.push(|_| "third"));
+        assert_eq!(queue.push(slow_sender).map(drop), Ok(()));
+        let slow_receiver = |_, item| (item, queue.push(|_| "third").map(drop));
         assert_eq!(queue.pop_with(slow_receiver), Some(("first", Err(Rejected::Full))));
         assert_eq!(queue.pop(), Some("second"));
     }

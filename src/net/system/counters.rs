@@ -97,10 +97,8 @@ counters! {
     commands,
     /// Events lost because the program did not read them in time.
     events_lost,
-    /// Rumors that the event loop has received from handles, to publish them.
+    /// Rumors of handles that the node has published.
     rumors_taken,
-    /// Rumors that the node refused to publish.
-    rumors_refused,
     /// Rumors lost to the program because it did not read them in time. Retained ones can be read again.
     rumors_unread,
     /// Changes of watched keys lost because the program did not read them in time.

@@ -1,7 +1,7 @@
 //! The handles' side of views: starts the thread, reads views, and lets writers wait until views show their writes.
 
-use core::sync::atomic::AtomicBool;
-use core::sync::atomic::Ordering::SeqCst;
+use core::sync::atomic::Ordering::{Relaxed, SeqCst};
+use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
 use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::{io, thread};
@@ -16,10 +16,13 @@ use super::thread::{Common, ViewThread};
 use crate::config::Limits;
 use crate::net::channels::calls::Caller;
 use crate::net::channels::shared::Shared;
-use crate::net::channels::view_feed::FeedReader;
+use crate::net::channels::view_feed::{FeedReader, Requests};
 use crate::net::error::CommandError;
 use crate::state::{AttributeChange, check_attribute};
 use crate::types::{Phase, Refusal};
+
+/// The longest wait for the last view of a node that is told to end.
+const LAST_VIEW_WITHIN: Duration = Duration::from_millis(100);
 
 /// The views of one node.
 #[derive(Debug)]
@@ -30,10 +33,12 @@ pub(crate) struct Viewer {
     has_thread: Mutex<bool>,
     first_read: Once,
     first_own_read: Once,
-    /// Whether the program has read a view. Until then, most writers need not wait for the thread.
-    is_read: AtomicBool,
-    /// Whether a writer has not waited for the thread, or the thread does not copy all keys yet.
-    is_behind: AtomicBool,
+    /// Whether the program has read a view since its last write.
+    was_read: AtomicBool,
+    /// The number of changes that the program knows of, although nobody has waited until the views show them.
+    known: AtomicU64,
+    /// The value of `known` for which a reader has waited.
+    shown: AtomicU64,
 }
 
 impl Viewer {
@@ -46,8 +51,10 @@ impl Viewer {
             has_thread: Mutex::new(false),
             first_read: Once::new(),
             first_own_read: Once::new(),
-            is_read: AtomicBool::new(false),
-            is_behind: AtomicBool::new(true),
+            was_read: AtomicBool::new(false),
+            // The first reader waits until the thread has copied the keys.
+            known: AtomicU64::new(1),
+            shown: AtomicU64::new(0),
         }
     }
 
@@ -56,8 +63,7 @@ impl Viewer {
         *self.common.early() = early;
         self.common.feed.requests.want_all();
         self.start()?;
-        self.is_behind.store(false, SeqCst);
-        self.catch_up();
+        self.show_known();
         Ok(())
     }
 
@@ -75,13 +81,35 @@ impl Viewer {
 
     pub(crate) fn view(&self) -> View {
         self.first_read.call_once(|| {
-            self.is_read.store(true, SeqCst);
             self.common.feed.requests.want_all();
-            if self.is_behind.load(SeqCst) && self.start().is_ok() {
-                self.catch_up();
-            }
+            let _or_later = self.start();
         });
+        if !self.was_read.load(Relaxed) {
+            self.was_read.store(true, Relaxed);
+        }
+        self.show_known();
         self.latest()
+    }
+
+    /// Notes that the program knows of a change, so that the next view that it reads must show it.
+    pub(crate) fn note_change(&self) {
+        self.known.fetch_add(1, SeqCst);
+    }
+
+    /// Waits until views show the changes that the program knows of.
+    fn show_known(&self) {
+        let known = self.known.load(SeqCst);
+        if self.shown.load(SeqCst) < known {
+            self.catch_up();
+            self.shown.fetch_max(known, SeqCst);
+        }
+    }
+
+    /// Lets the last view show the writes of the program, since the node is about to end.
+    pub(crate) fn catch_up_before_end(&self) {
+        if self.shown.load(SeqCst) < self.known.load(SeqCst) {
+            self.catch_up_within(LAST_VIEW_WITHIN);
+        }
     }
 
     /// Returns a view for bruit's own use. It may lack the program's shared keys, and the program's latest writes.
@@ -116,7 +144,11 @@ impl Viewer {
 
     /// Waits until views show all that the node has done so far. Gives up if the event loop hangs.
     pub(crate) fn catch_up(&self) {
-        let Some(request) = self.ask() else { return };
+        self.ask().into_iter().for_each(|request| self.wait_for(request));
+    }
+
+    /// Waits until views have answered a request. Gives up if the event loop hangs.
+    pub(crate) fn wait_for(&self, request: u64) {
         self.common.shared.while_running(|timeout| self.common.published.wait_for(request, timeout).then_some(()));
     }
 
@@ -127,18 +159,28 @@ impl Viewer {
         }
     }
 
-    /// Like [`Viewer::catch_up`], but leaves the wait to the first read if there has been none. So a program that never
-    /// reads views does not pay for them with each write.
-    pub(crate) fn catch_up_if_read(&self) {
-        self.is_behind.store(true, SeqCst);
-        if self.is_read.load(SeqCst) {
-            self.catch_up();
-        }
+    /// Makes all views that the program reads from now on show its last write. If it reads or follows views, the writer
+    /// waits for that. In a series of writes nobody waits, except for the first reader after it.
+    pub(crate) fn show_write(&self) {
+        if self.writer_waits() { self.catch_up() } else { self.note_change() }
+    }
+
+    fn writer_waits(&self) -> bool {
+        let has_followers = self.first_read.is_completed() && Arc::strong_count(&self.common.published) > 1;
+        has_followers || self.was_read.swap(false, Relaxed)
+    }
+
+    /// Returns the requests for views if the writer of this key has to wait for one. The event loop then asks for it along
+    /// with the write, which saves two wake-ups. Otherwise the writer must [note its change](Self::note_change).
+    pub(crate) fn requests_for_write(&self, key: &[u8]) -> Option<Arc<Requests>> {
+        let waits =
+            (is_control(key) || self.writer_waits()) && *self.has_thread.lock().unwrap_or_else(PoisonError::into_inner);
+        waits.then(|| Arc::clone(&self.common.feed.requests))
     }
 
     /// Waits until views show the write of a key, if anybody reads that key from them.
     pub(crate) fn catch_up_with(&self, key: &[u8]) {
-        if is_control(key) { self.catch_up() } else { self.catch_up_if_read() }
+        if is_control(key) { self.catch_up() } else { self.show_write() }
     }
 
     /// Writes an attribute by another call, which may make it durable or let it expire.
@@ -186,7 +228,11 @@ impl Viewer {
         }
         changes.iter().for_each(|change| early.note_change(*change));
         drop(early);
-        self.catch_up();
+        if changes.iter().any(|(key, _)| is_control(key)) {
+            self.catch_up()
+        } else {
+            self.show_write()
+        }
         Ok(())
     }
 }

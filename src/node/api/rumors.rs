@@ -12,6 +12,23 @@ impl Node {
         self.rumors.published
     }
 
+    /// Flow control. If a rumor of this length must wait for other members, returns the time at which to ask again.
+    #[cfg(feature = "net")]
+    pub(crate) fn pace_rumor(&mut self, now: crate::Instant, len: usize) -> Option<crate::Instant> {
+        self.set_now(now);
+        let last = self.rumors.published?;
+        let origin = self.rumors.origins.find(last.origin, last.boot)?;
+        let own = crate::rumors::publish::pacing::OwnStream { store: &self.rumors.store, origin, last: last.sequence };
+        self.rumors.pacing.pace(&mut self.cx, &self.members, own, len)
+    }
+
+    /// Makes room for a bulk rumor of this length as for an urgent one, because such a one waits behind it.
+    #[cfg(feature = "net")]
+    pub(crate) fn make_room_for_rumor(&mut self, now: crate::Instant, len: usize) {
+        self.set_now(now);
+        let _or_it_waits = self.rumors.make_room(&mut self.cx, &self.members, len, crate::Class::Urgent);
+    }
+
     /// Returns the order in which this node delivers the rumors of a topic, or `None` if it has not subscribed to it.
     #[must_use]
     pub fn order_of(&self, topic: Topic) -> Option<Order> {

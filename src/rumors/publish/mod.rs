@@ -1,6 +1,8 @@
 //! Accepts the rumors that the program publishes.
 
 pub(crate) mod own_history;
+#[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only an event loop waits"))]
+pub(crate) mod pacing;
 pub(super) mod unsent;
 
 use super::Rumors;
@@ -22,7 +24,7 @@ pub(super) fn payload_max(limits: &Limits) -> usize {
 }
 
 /// Returns why a node cannot publish in a phase other than [`Phase::Joined`].
-const fn refusal_in(phase: Phase) -> Refusal {
+pub(crate) const fn refusal_in(phase: Phase) -> Refusal {
     if matches!(phase, Phase::Idle | Phase::Joining) { Refusal::NotJoined } else { Refusal::NotRunning }
 }
 
@@ -91,7 +93,13 @@ impl Rumors {
     /// Fails if this would evict a rumor that waits for eager push, or was sent fewer than [`Self::enough_sends`]
     /// times: with too few copies, it could be lost with one member. A bulk rumor evicts no rumor that is still queued.
     /// Never fails while no other member is up and in a reachable zone.
-    fn make_room(&mut self, cx: &mut Context, members: &Members, len: usize, class: Class) -> Result<Room, Refusal> {
+    pub(crate) fn make_room(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        len: usize,
+        class: Class,
+    ) -> Result<Room, Refusal> {
         match self.room_after_quick_eviction(len) {
             Some(room) => Ok(room),
             None => self.make_room_slowly(cx, members, len, class),

@@ -1,6 +1,7 @@
 //! Tracks whether this node's own rumors would outlive it: which are not sent yet, and which another member holds.
 
-use crate::bounded::MemberSlot;
+use super::pacing::OwnStream;
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::Context;
 use crate::life::handover::Confirmation;
 use crate::members::Members;
@@ -32,9 +33,18 @@ impl Confirmed {
 
 impl Rumors {
     /// Notes the digest of another member, if it is about this node's own rumors.
-    pub(in crate::rumors) fn note_confirmation(&mut self, cx: &Context, digest: &Digest) {
+    pub(in crate::rumors) fn note_confirmation(
+        &mut self,
+        cx: &Context,
+        (origin, sender): (OriginSlot, Option<MemberSlot>),
+        digest: &Digest,
+    ) {
         if !self.is_own(cx, digest.origin, digest.boot) {
             return;
+        }
+        if let Some(sender) = sender {
+            let own = OwnStream { store: &self.store, origin, last: self.last_own() };
+            self.pacing.note_watermark(own, sender, digest.complete);
         }
         self.confirmed.arrived = self.confirmed.arrived.max(digest.complete);
         if digest.kept > 0 {

@@ -75,7 +75,7 @@ impl Rumors {
             let streams = Streams { members, origins: &self.origins, store: &self.store, arrived: self.arrived };
             self.holes.note_shown(cx, streams, origin, sender.slot, highest);
         }
-        self.note_confirmation(cx, digest);
+        self.note_confirmation(cx, (origin, sender.slot), digest);
         self.origins.note_shown(origin, highest, cx.now());
         let record = self.origins.get_mut(origin);
         if self.starting {

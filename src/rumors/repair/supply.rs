@@ -77,7 +77,8 @@ impl Rumors {
                 }
                 continue;
             };
-            if let Some(slot) = sender.slot {
+            // A request of the origin itself is a poll.
+            if let Some(slot) = sender.slot.filter(|_| sender.id != ids.origin) {
                 self.origins.get_mut(origin).links.graft(slot);
             }
             let message = Message::RumorSupply { origin, base: ids.base, which: ids.which };

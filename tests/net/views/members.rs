@@ -135,3 +135,16 @@ fn a_node_without_changes_makes_no_views() {
     a.set_attribute("load", "1").expect("room");
     assert!(views.next_within(Duration::from_millis(300)).is_none() && !views.has_ended());
 }
+
+#[test]
+fn a_member_is_in_the_view_once_its_event_is_read() {
+    let network = Network::new();
+    let [a] = with_views(&network, ["a"]);
+    let mut others = Vec::new();
+    for nth in 0..30 {
+        others.push(network.builder(&format!("n{nth}")).seed(a.addr()).start().expect("it starts"));
+        let is_up = |event| if let bruit::Event::Up(member) = event { Some(member.name) } else { None };
+        let name = std::iter::from_fn(|| a.next_event(PATIENCE)).find_map(is_up).expect("it joins");
+        assert!(a.view().member(name.as_str()).is_some(), "{name}");
+    }
+}

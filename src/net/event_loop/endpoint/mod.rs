@@ -9,6 +9,7 @@ mod requests;
 mod round;
 pub(super) mod rumor_loops;
 mod sending;
+mod series;
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -18,7 +19,6 @@ use std::sync::Arc;
 
 use mio::{Interest, Registry, Token};
 
-use self::notices::Refusals;
 use self::rumor_loops::GroupedLoop;
 use super::long_rounds::{Laps, LongRounds};
 use super::traces::Traces;
@@ -74,7 +74,13 @@ pub(crate) struct Endpoint {
     pub commands: CallQueue,
     pub events: LossyWriter<Event>,
     pub notices: LossyWriter<Notice>,
-    pub refusals: Refusals,
+    /// The number of datagrams that the node had sent when it had no room for the first publication.
+    sent_at_refusal: Option<u64>,
+    /// The time until which the first publication waits for other members, unless a datagram arrives.
+    paced_until: Option<Instant>,
+    /// Whether a handle had stopped the node before this round.
+    has_seen_stop: bool,
+    pub series: series::Series,
     pub publications: Publications,
     pub deliveries: Deliveries,
     pub state: CallQueue,
@@ -100,7 +106,7 @@ pub(crate) struct Endpoint {
     pub may_write: u32,
     /// Whether the node may have datagrams that it was not permitted to write.
     pub has_output_left: bool,
-    /// A handover that waits for earlier publications: the position after the last of them, and its time limit.
+    /// A handover that waits for earlier publications: the sequence number of the last one, and its time limit.
     pub waiting_handover: Option<(u64, Span)>,
     /// The time until which a node that has left waits for the reader of its last rumors.
     closes_by: Option<Instant>,
@@ -294,7 +300,10 @@ impl Endpoint {
             commands: queues.commands,
             events: queues.events,
             notices: queues.notices,
-            refusals: Refusals::NONE,
+            sent_at_refusal: None,
+            paced_until: None,
+            has_seen_stop: false,
+            series: series::Series::default(),
             publications: queues.publications,
             deliveries: queues.deliveries,
             state: queues.state,
@@ -345,13 +354,11 @@ impl Endpoint {
         Ok(())
     }
 
-    /// Returns the time of the next timer, of sending waiting datagrams again, of a notice, of the next part of a snapshot,
+    /// Returns the time of the next timer, of sending waiting datagrams again, of the end of a series of calls, of the next part of a snapshot,
     /// of the end of a leave, or of the arrival of a datagram that a network in memory delays.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let mut next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).chain(self.closes_by).min();
-        if let Some(at) = self.refusals.due() {
-            next = next.into_iter().chain([at]).min();
-        }
+        next = next.into_iter().chain(self.series.due()).chain(self.paced_until).min();
         if let Some(socket) = self.port.socket.memory() {
             next = next.into_iter().chain(socket.next_arrival()).min();
         }
@@ -377,7 +384,7 @@ impl Endpoint {
             self.close_at_once(now);
         }
         self.report_unsent_rumors();
-        self.report_last_losses(now);
+        self.report_dropped_writes(now, usize::MAX);
         self.take_deliveries(now, usize::MAX);
         self.shared.reports.publish(true, now, &self.node, &mut self.io, &self.histograms);
         if has_crashed {

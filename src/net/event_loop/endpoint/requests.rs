@@ -1,9 +1,5 @@
 //! Carries out the requests of handles: commands, calls about keys, publications, and leaving the cluster.
 
-use std::sync::OnceLock;
-
-use arrayvec::ArrayVec;
-
 use super::Endpoint;
 use super::sending::WRITTEN_PER_INPUT;
 use crate::net::channels::calls::{Call, Turn};
@@ -11,7 +7,7 @@ use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
 use crate::net::event_loop::long_rounds::Job;
 use crate::net::socket::buffers::Buffers;
 use crate::node::Input;
-use crate::types::{Instant, Phase, Refusal, Span};
+use crate::types::{Class, Instant, Phase, Span};
 
 /// The highest number of commands that a node carries out in one round of the event loop.
 const COMMANDS_PER_ROUND: usize = 16;
@@ -46,7 +42,9 @@ impl Endpoint {
                 break;
             }
             let Some(call) = self.state.pop() else { return };
-            if !self.carry_out(now, &call, buffers) {
+            if self.carry_out(now, &call, buffers) {
+                self.series.note_call(self.laps.ended);
+            } else {
                 self.state.continue_with(call);
             }
             if self.laps.ended.since(now) > STATE_CALLS_TIME {
@@ -108,48 +106,34 @@ impl Endpoint {
         }
         // Read the clock again: the age of a rumor counts from its publication, not from when the event loop woke up.
         let now = now.max(self.shared.now());
-        let mut answers = ArrayVec::<_, PUBLICATIONS_PER_ROUND>::new();
-        for _ in 0..PUBLICATIONS_PER_ROUND {
-            if self.node.phase() != Phase::Joined {
-                // The publisher may have heard from the first event loop that the node has joined, after this round
-                // began. So look at the phase again, after the publication has arrived.
-                if self.publications.is_empty() || !self.follow_first_loop(now) {
-                    break;
-                }
+        let before = self.publications.published();
+        (self.sent_at_refusal, self.paced_until) = (None, None);
+        // In other phases, the publications wait for a join, or count as unsent.
+        for _ in 0..if self.node.phase() == Phase::Joined { PUBLICATIONS_PER_ROUND } else { 0 } {
+            let has_pressing = self.publications.has_pressing();
+            let Some(publication) = self.publications.first() else { break };
+            self.paced_until = self.node.pace_rumor(now, publication.payload.len());
+            if self.paced_until.is_some() {
+                break;
             }
-            let Some((publication, reply)) = self.publications.next() else { break };
+            if has_pressing && publication.class == Class::Bulk {
+                self.node.make_room_for_rumor(now, publication.payload.len());
+            }
+            if self.node.handle_input(now, Input::Publish(publication)).is_err() {
+                self.sent_at_refusal = Some(self.node.counters().datagrams_sent);
+                break;
+            }
+            self.publications.remove_first();
             self.may_write += WRITTEN_PER_INPUT;
-            let halt = reply.as_ref().and_then(|reply| reply.halt.as_ref());
-            let done = match halt.and_then(OnceLock::get) {
-                Some(refusal) => Err(*refusal),
-                None => self.node.handle_input(now, Input::Publish(publication)),
-            };
-            if let (Some(halt), Err(refusal @ Refusal::RumorsWait { .. })) = (halt, done) {
-                // Only this thread writes the cell, so this never waits.
-                let _ = halt.set(refusal);
-            } else {
-                self.io.rumors_taken += 1;
-                self.io.rumors_refused += u64::from(done.is_err());
-            }
-            if let Some(reply) = reply {
-                let id = done.map(|()| self.node.published().expect("it has just been published"));
-                answers.push((reply, id));
-            } else {
-                self.refusals.count += u64::from(done.is_err());
-            }
         }
-        self.pending.work |= !self.publications.is_empty();
+        let taken = self.publications.published() - before;
+        self.io.rumors_taken += taken;
+        if taken > 0 {
+            self.publications.offer_room();
+        }
         self.take_output(now, buffers);
         self.deliveries.wake_readers();
-        if !answers.is_empty() {
-            // Send the rumors before the answers: an answer wakes its publisher up, which takes about as long as
-            // sending a datagram.
-            self.flush(now, buffers);
-        }
-        for (reply, id) in answers {
-            let has_room = reply.answers.put(id);
-            debug_assert!(has_room, "the publisher has made room for all its answers");
-        }
+        self.flush(now, buffers);
         self.end_lap(Job::Publishing);
         now
     }
@@ -172,12 +156,24 @@ impl Endpoint {
         let Some((end, within)) = self.waiting_handover else { return };
         let now = self.take_publications(now, buffers);
         // Otherwise another round follows, or a thread that is filling a slot wakes the event loop.
-        if self.publications.has_taken(end) && !self.node.is_amid_write() {
+        if self.has_published(end) && !self.node.is_amid_write() {
             self.waiting_handover = None;
             self.node.hand_over(now, within);
             self.take_output(now, buffers);
             self.end_lap(Job::Calls);
         }
+    }
+
+    /// Whether the node has accepted the publications up to this sequence number, or is no member and takes none.
+    pub(super) fn has_published(&self, sequence: u64) -> bool {
+        self.publications.published() >= sequence || self.node.phase() != Phase::Joined
+    }
+
+    /// Whether the node may now take a publication that it could not take before.
+    pub(super) fn may_publish_again(&self) -> bool {
+        let has_sent = |sent| sent != self.node.counters().datagrams_sent;
+        let is_waiting = self.paced_until.is_none() && !self.publications.is_empty();
+        self.node.phase() == Phase::Joined && is_waiting && self.sent_at_refusal.is_none_or(has_sent)
     }
 
     /// Makes the node leave, if a handle has told it to leave and then to end.
@@ -206,6 +202,8 @@ impl Endpoint {
         }
         let departs = self.shared.departure.is_requested();
         let has_left = self.node.phase() == Phase::Left && !self.node.is_closing();
-        self.shared.is_stopping() || departs && has_left && !self.node.is_listing_after_leave()
+        // A rumor that was queued before the stop gets one round.
+        self.shared.is_stopping() && (self.has_seen_stop || self.publications.is_empty())
+            || departs && has_left && !self.node.is_listing_after_leave()
     }
 }

@@ -15,6 +15,7 @@
 
 use super::Endpoint;
 use super::sending::WRITTEN_PER_ROUND;
+use crate::events::Notice;
 use crate::net::event_loop::long_rounds::Job;
 use crate::net::socket::buffers::Buffers;
 use crate::node::Input;
@@ -36,6 +37,7 @@ impl Endpoint {
         // The rounds of one batch share their time. Otherwise a timer could become due while its ack waits in the socket.
         let woken = if buffers.inbound.has_rest() { self.time_of_batch } else { woken };
         self.io.rounds += 1;
+        self.has_seen_stop = self.shared.is_stopping();
         (self.encode_measured, self.may_write) = (false, WRITTEN_PER_ROUND);
         self.go_on_sending(woken, buffers);
         self.end_wait_for_lead(woken, buffers);
@@ -133,7 +135,7 @@ impl Endpoint {
             self.backlog.len() == 0 || self.backlog.full().is_some(),
             "datagrams wait only while the kernel has no room"
         );
-        self.report_losses(began);
+        self.report_dropped_writes(began, Notice::DROPPED_WRITES_QUEUED);
         self.notices.report_lost_items();
         self.events.report_lost_items();
         self.deliveries.report_lost_items();
@@ -142,19 +144,20 @@ impl Endpoint {
             self.tap.report_lost_items(tap);
         }
         self.publish_members();
-        let mut last_job = Job::Sending;
+        let (mut last_job, holds_views) = (Job::Sending, self.series.holds_views(began, self.views.is_asked()));
         let begin_views = || {
             self.laps.end(self.shared.now(), core::mem::replace(&mut last_job, Job::Views));
             self.laps.ended
         };
-        self.pending.work |= self.views.send(begin_views, &mut self.node) || self.has_output_left;
+        self.pending.work |= !holds_views && self.views.send(begin_views, &mut self.node) || self.has_output_left;
+        self.pending.work |= self.may_publish_again();
         self.end_lap(last_job);
         let now = self.laps.ended;
         self.histograms.round.record(now.since(began));
         self.shared.vitals.store(now, &self.node, self.calls);
         self.shared.kept_writes.publish(self.node.kept_writes());
         match self.waiting_handover {
-            Some((end, _)) => self.pending.work |= self.publications.has_taken(end),
+            Some((end, _)) => self.pending.work |= self.has_published(end),
             None => self.shared.departure.note_handover(&self.node),
         }
         self.tell_others();

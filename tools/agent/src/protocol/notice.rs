@@ -84,7 +84,7 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
             fields.into_iter().chain(hex.map(|hex| ("key_hex", hex.into()))).collect()
         }
         Notice::NotAdmitted { by } | Notice::Replaced { by } => vec![("by", by.to_string().into())],
-        Notice::MoreWritesDropped { count } | Notice::RumorsRefused { count } | Notice::NoticesLost { count } => {
+        Notice::MoreWritesDropped { count } | Notice::NoticesLost { count } => {
             vec![("count", (*count).into())]
         }
         Notice::FoldWaits { member, name } => {

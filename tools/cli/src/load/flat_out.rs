@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bruit::net::{CommandError, Handle};
-use bruit::{Class, Publication, RumorId};
+use bruit::{Class, RumorId};
 use bruit_agent::protocol::load::Published;
 use bruit_nodes::Nodes;
 
@@ -55,15 +55,13 @@ fn publish_at(load: &Load, node: &Handle, start: Instant, progress: &Progress) -
     let most = UNDER_WAY_MAX / (load.publishers as u64 * load.readers());
     let batch = most.clamp(1, BATCH_MAX);
     while start.elapsed() < load.duration {
-        // Count the rumors before publishing them, because readers may receive them before `publish_all` returns.
+        // Count the rumors before publishing them, because readers may receive them before `publish` returns.
         if !progress.publish_within(load, batch, UNDER_WAY_MAX) {
             std::thread::sleep(RETRY);
             continue;
         }
         payload[..STAMP].copy_from_slice(&(start.elapsed().as_nanos() as u64).to_le_bytes());
-        let results = node.publish_all(
-            &[Publication { topic: topic(), class, payload: &payload }; BATCH_MAX as usize][..batch as usize],
-        );
+        let results: Vec<_> = (0..batch).map(|_| node.publish(topic(), class, &payload)).collect();
         let not_taken = count(&mut published, &results);
         if not_taken > 0 {
             progress.published.fetch_sub(not_taken, Ordering::Relaxed);

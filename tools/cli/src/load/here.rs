@@ -1,10 +1,8 @@
 //! Measures how many rumors nodes in this process can handle. Each node reads what the others publish.
 
-use std::cell::OnceCell;
 use std::time::{Duration, Instant};
 
 use bruit_agent::allocations;
-use bruit_agent::protocol::load::Published;
 use bruit_agent::protocol::measuring::counters;
 use bruit_nodes::Nodes;
 use bruit_terminal::failure::Failure;
@@ -32,13 +30,9 @@ pub fn play(load: &Load, line: &str) -> Result<Outcome, Failure> {
 }
 
 fn measure(load: &Load, nodes: &Nodes, name: &str) -> Measured {
-    let (progress, refused_before) = (Progress::default(), nodes::refused(nodes));
+    let progress = Progress::default();
     // This is the processor time of the whole process: loops, publishers and readers.
     let (before, cpu_before, start) = (nodes::counted(nodes), processor::process_time(), Instant::now());
-    // The reason why a node refuses rumors, once it is known. To learn the reason, one more rumor is published. Its
-    // refusal is subtracted below, because this rumor does not belong to the load test.
-    let because = OnceCell::new();
-    let refused = || nodes::refused(nodes) - refused_before - u64::from(because.get().is_some());
     let (published, heard) = std::thread::scope(|scope| {
         let progress = &progress;
         let readers: Vec<_> =
@@ -46,29 +40,19 @@ fn measure(load: &Load, nodes: &Nodes, name: &str) -> Measured {
         let publish = if load.flat_out { flat_out::publish } else { publisher::publish };
         let publisher = scope.spawn(move || publish(load, nodes, start, progress));
         let line = Line::new(name);
-        let published = progress.follow(publisher, &line, load, start, || {
-            if !load.flat_out && because.get().is_none() && refused() > 0 {
-                nodes::refusal(nodes, load.class.into()).into_iter().for_each(|why| drop(because.set(why)));
-            }
-        });
-        progress.finish(load, || published.offered().saturating_sub(refused()));
+        let published = progress.follow(publisher, &line, load, start);
+        progress.finish(load, published.published);
         let heard: Vec<Heard> = readers.into_iter().map(|r| r.join().expect("a reader does not panic")).collect();
         (published, heard)
     });
     let elapsed = start.elapsed();
     let cpu = processor::process_time().zip(cpu_before).map(|(after, before)| after.saturating_sub(before));
-    let (counted, refused) = (counters::since(nodes::counted(nodes), before), refused());
-    let refused_because = published.refused_because.clone().or(because.into_inner());
+    let counted = counters::since(nodes::counted(nodes), before);
     Measured {
         agents: None,
         elapsed,
         cpu,
-        published: Published {
-            published: published.offered().saturating_sub(refused),
-            refused,
-            refused_because,
-            ..published
-        },
+        published,
         counted,
         heard: Some(Arrivals::new(heard)),
         allocations: None,

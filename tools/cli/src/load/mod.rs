@@ -147,16 +147,9 @@ impl Progress {
         self.published.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 
-    /// Waits for the publisher and returns its result. Meanwhile calls `look` now and then, and shows how many rumors
+    /// Waits for the publisher and returns its result. Meanwhile shows how many rumors
     /// have been published. Without a schedule, shows how many milliseconds have passed.
-    fn follow<T>(
-        &self,
-        publisher: ScopedJoinHandle<'_, T>,
-        line: &Line,
-        load: &Load,
-        start: Instant,
-        look: impl Fn(),
-    ) -> T {
+    fn follow<T>(&self, publisher: ScopedJoinHandle<'_, T>, line: &Line, load: &Load, start: Instant) -> T {
         let number = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
         let millis = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
         while !publisher.is_finished() {
@@ -165,16 +158,15 @@ impl Progress {
                 Some(_) => line.tell(number(self.published.load(Ordering::Relaxed)), number(load.schedule().rumors)),
                 None => line.tell(millis(start.elapsed()), millis(load.duration)),
             }
-            look();
         }
         publisher.join().expect("a publisher does not panic")
     }
 
     /// Waits until all deliveries of the `taken` rumors are settled, or the time limit for the last rumors has passed.
-    /// Then ends the load test. The number is read again and again, since nodes may still refuse rumors.
-    fn finish(&self, load: &Load, taken: impl Fn() -> u64) {
+    /// Then ends the load test.
+    fn finish(&self, load: &Load, taken: u64) {
         let end = Instant::now() + load.patience;
-        let is_settled = || taken() * load.readers() <= self.settled.load(Ordering::Relaxed);
+        let is_settled = || taken * load.readers() <= self.settled.load(Ordering::Relaxed);
         while Instant::now() < end && !self.is_over() && !is_settled() {
             std::thread::sleep(LOOK_EVERY);
         }

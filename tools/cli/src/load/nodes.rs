@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use bruit::net::{CommandError, Delivery, Handle, Loop, Options};
+use bruit::net::{Delivery, Handle, Loop, Options};
 use bruit::seal::Key;
 use bruit::{Class, Config, Limits, Name, Order, Params, Profile};
 use bruit_agent::allocations;
@@ -72,24 +72,9 @@ pub fn get_ready(nodes: &Nodes, patience: Duration) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the reason why a node refuses rumors, or `None` if no node refuses them now. To find out, publishes another
-/// greeting at the nodes. A greeting is a rumor that readers do not count.
-pub fn refusal(nodes: &Nodes, class: Class) -> Option<String> {
-    let greet = |node: &Handle| node.publish(topic(), class, &GREETING.to_le_bytes());
-    nodes.iter().find_map(|node| match greet(node) {
-        Err(CommandError::Refused(refusal)) => Some(refusal.to_string()),
-        Ok(_) | Err(_) => None,
-    })
-}
-
 /// Returns the summed counters of all nodes so far.
 pub fn counted(nodes: &Nodes) -> Figures {
     nodes.iter().map(|node| counters::of_node(&node.stats())).fold(Figures::default(), counters::sum)
-}
-
-/// Returns how many rumors all nodes have refused so far.
-pub fn refused(nodes: &Nodes) -> u64 {
-    nodes.iter().map(|node| counters::named(&node.stats().io, "rumors_refused")).sum()
 }
 
 fn setup(load: &Load) -> Result<Setup, Failure> {

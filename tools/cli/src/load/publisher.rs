@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use bruit::Publication;
 use bruit::net::CommandError;
 use bruit_agent::protocol::load::Published;
 use bruit_agent::protocol::measuring::Pacer;
@@ -10,8 +11,8 @@ use bruit_nodes::Nodes;
 
 use super::{Load, Progress, STAMP, topic};
 
-/// The pause before trying again when a node's queue is full.
-const RETRY: Duration = Duration::from_micros(50);
+/// While a node's queue is full, the publisher checks this often whether to give up.
+const RETRY: Duration = Duration::from_millis(10);
 
 /// Publishes rumors on schedule. A rumor that is late is published at once.
 pub fn publish(load: &Load, nodes: &Nodes, start: Instant, progress: &Progress) -> Published {
@@ -21,15 +22,22 @@ pub fn publish(load: &Load, nodes: &Nodes, start: Instant, progress: &Progress) 
         pacer.wait(Duration::MAX);
         payload[..STAMP].copy_from_slice(&(schedule.due(n).as_nanos() as u64).to_le_bytes());
         let node = &nodes[n as usize % load.publishers];
-        while node.try_publish(topic(), load.class.into(), &payload) == Err(CommandError::QueueFull) {
-            if pacer.give_up_after(load.given_up_after()) {
-                return pacer.done;
+        let result = loop {
+            match node
+                .publish_within(&Publication { topic: topic(), class: load.class.into(), payload: &payload }, RETRY)
+            {
+                Err(CommandError::QueueFull) if pacer.give_up_after(load.given_up_after()) => return pacer.done,
+                Err(CommandError::QueueFull) => {}
+                result => break result,
             }
-            std::thread::sleep(RETRY);
-        }
+        };
         pacer.note_delay();
-        pacer.done.published += 1;
-        progress.published.fetch_add(1, Ordering::Relaxed);
+        if let Err(error) = result {
+            pacer.done.refuse(error);
+        } else {
+            pacer.done.published += 1;
+            progress.published.fetch_add(1, Ordering::Relaxed);
+        }
     }
     pacer.done
 }

@@ -173,7 +173,6 @@ fn invalid_rumors_are_refused_with_advice() {
     let early = alone.ask(&["publish", "t", "x"]);
     assert_eq!(early.code, 1, "{early:?}");
     assert!(early.stderr.contains("has not joined the cluster yet; try again when it has"), "{early:?}");
-    until("the refusal is counted", || alone.ask(&["stat", "--json"]).json()["io"]["rumors_refused"] == 1);
 }
 
 #[test]

@@ -35,13 +35,13 @@ pub fn publish(stream: &Stream, handle: &Handle, asked: &Publishing) -> std::io:
         return send_document(&mut out, &Refused::from(&no));
     }
     let schedule = Schedule { rumors: asked.rumors, rate: asked.rate };
-    let mut payloads = vec![vec![b'*'; asked.size as usize]; BATCH_MAX];
+    let mut payload = vec![b'*'; asked.size as usize];
     let (mut pacer, mut told) = (Pacer::new(schedule, Instant::now()), Instant::now());
     while !pacer.is_over() {
         let is_due = pacer.wait(TELL_EVERY.saturating_sub(told.elapsed()));
         if is_due
             && !pacer.give_up_after(schedule.due(schedule.rumors) * 2 + PAUSE_MAX)
-            && let Err(no) = publish_batch(handle, asked, &mut pacer, &mut payloads)
+            && let Err(no) = publish_batch(handle, asked, &mut pacer, &mut payload)
         {
             return send_document(&mut out, &Refused::from(&no));
         }
@@ -54,15 +54,18 @@ pub fn publish(stream: &Stream, handle: &Handle, asked: &Publishing) -> std::io:
 }
 
 /// Publishes all rumors that are due.
-fn publish_batch(handle: &Handle, asked: &Publishing, pacer: &mut Pacer, room: &mut [Vec<u8>]) -> Result<(), Failure> {
+fn publish_batch(handle: &Handle, asked: &Publishing, pacer: &mut Pacer, payload: &mut [u8]) -> Result<(), Failure> {
     let (topic, class) = (Topic::new(TOPIC), Class::from(asked.class));
-    let mut publications = Vec::with_capacity(room.len());
-    for (delay, payload) in pacer.batch(room.len() as u64).zip(room) {
+    let mut results = Vec::with_capacity(BATCH_MAX);
+    for delay in pacer.batch(BATCH_MAX as u64) {
         let stamp = Stamp { run: asked.run, delay_us: u32::try_from(delay.as_micros()).unwrap_or(u32::MAX) };
         payload[..STAMP].copy_from_slice(&stamp.encode());
-        publications.push(Publication { topic, class, payload });
+        match handle.publish_within(&Publication { topic, class, payload }, TELL_EVERY) {
+            // This rumor and the later ones are still due.
+            Err(CommandError::QueueFull) => break,
+            result => results.push(result),
+        }
     }
-    let results = handle.publish_all(&publications);
     pacer.note_delay();
     results.into_iter().try_for_each(|result| count(&mut pacer.done, result))
 }
@@ -71,8 +74,6 @@ fn count(done: &mut Published, result: Result<RumorId, CommandError>) -> Result<
     match result {
         Ok(id) => (done.published, done.last) = (done.published + 1, id.sequence),
         Err(CommandError::Stopped) => return Err(convert::refused(CommandError::Stopped)),
-        // The rumor did not get into the queue, so it is still due.
-        Err(CommandError::QueueFull) => {}
         Err(error) => {
             if done.published == 0 {
                 // The node has refused every rumor so far, so the load is not the reason for the refusal. It would

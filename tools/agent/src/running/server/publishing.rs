@@ -1,5 +1,5 @@
-//! Publishes the rumors of a client. All requests that have arrived together go to the node in one call, and their answers
-//! to the client in one write. While the node has no room, the client is not read, which slows it down.
+//! Publishes the rumors of a client. The requests that have arrived together are answered
+//! in one write. While the node has no room, the client is not read, which slows it down.
 
 use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader, ErrorKind, Write};
@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use bruit::net::{CommandError, Delivery, Rumor};
-use bruit::{Class, Publication, Refusal, RumorId, Topic};
+use bruit::{Class, Publication, RumorId, Topic};
 use bruit_terminal::failure::{Code, Failure};
 
 use super::answers::named;
@@ -23,9 +23,9 @@ use crate::running::shared::Shared;
 
 /// Rumors are refused if the node has had no room for this long. Clients wait longer for an answer.
 const ROOM_WITHIN: Duration = Duration::from_secs(2);
-/// The pause before the next attempt, if the node has no room.
-const TRY_AGAIN: Duration = Duration::from_millis(5);
-/// The most rumors in one call to the node.
+/// If a rumor waits this long for room, the earlier ones are answered.
+const ANSWER_AFTER: Duration = Duration::from_millis(5);
+/// The most rumors that are answered together.
 const BATCH_MAX: usize = 512;
 
 type Outcome = Result<RumorId, CommandError>;
@@ -154,9 +154,6 @@ impl Publisher {
             }
             flush(stream, answers)?;
             done += outcomes.len();
-            if done < drafts.len() {
-                std::thread::sleep(TRY_AGAIN);
-            }
         }
         drafts.clear();
         topics.clear();
@@ -169,18 +166,18 @@ impl Publisher {
 fn attempt(shared: &Shared, publications: &[Publication<'_>], full_since: &mut Option<Instant>) -> Vec<Outcome> {
     let handle = &shared.cx.handle;
     let may_wait = full_since.is_none_or(|since| since.elapsed() < ROOM_WITHIN);
-    let local_batch = shared.subscriptions.local_batch();
-    let mut outcomes =
-        if may_wait { handle.publish_until_full(publications) } else { handle.publish_all(publications) };
+    let (local_batch, timeout) =
+        (shared.subscriptions.local_batch(), if may_wait { ANSWER_AFTER } else { Duration::ZERO });
+    let outcomes = publications.iter().map(|publication| handle.publish_within(publication, timeout));
+    let outcomes: Vec<_> =
+        outcomes.take_while(|outcome| !may_wait || *outcome != Err(CommandError::QueueFull)).collect();
     if let Some(mut batch) = local_batch {
         deliver_locally(shared, publications, &outcomes, &mut batch);
     }
     if outcomes.iter().any(Result::is_ok) {
         *full_since = None;
     }
-    let is_full = |outcome: &Outcome| matches!(outcome, Err(CommandError::Refused(Refusal::RumorsWait { .. })));
-    if let (true, Some(first)) = (may_wait, outcomes.iter().position(is_full)) {
-        outcomes.truncate(first);
+    if outcomes.len() < publications.len() {
         full_since.get_or_insert_with(Instant::now);
     }
     outcomes

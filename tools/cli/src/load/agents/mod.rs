@@ -127,8 +127,8 @@ fn measure(
             .collect();
         let publisher = scope.spawn(move || ends_all(progress, publisher.publish(load, start, progress)));
         let line = Line::new("load");
-        let published = progress.follow(publisher, &line, load, start, || ());
-        progress.finish(load, || published.as_ref().map_or(0, |(published, _)| published.published));
+        let published = progress.follow(publisher, &line, load, start);
+        progress.finish(load, published.as_ref().map_or(0, |(published, _)| published.published));
         let arrived: Result<Vec<_>, Failure> =
             listeners.into_iter().map(|one| one.join().expect("a listener does not panic")).collect();
         let (published, meant) = published?;

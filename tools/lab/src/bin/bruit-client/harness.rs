@@ -2,7 +2,7 @@
 //! `bruit-lab race`. The program in `benches/zenoh` includes this file, so it can use only the standard library.
 //!
 //! ```text
-//! PROGRAM OWN PUBLISHER latency|throughput [SECRETS]
+//! PROGRAM OWN PUBLISHER [SECRETS]
 //!
 //! the publisher   "probe" → an empty message;  a burst → the time of its beginning
 //! a subscriber    a burst → "listening", and at its end "over";  "counts" → its counts
@@ -28,8 +28,6 @@ pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + S
 pub struct Setup {
     pub own: SocketAddr,
     pub publisher: SocketAddr,
-    /// Whether the library is set up for the lowest latency, and not for the highest rate.
-    pub is_for_latency: bool,
     /// The folder with the keys, if the process encrypts.
     pub secrets: Option<PathBuf>,
 }
@@ -42,16 +40,12 @@ pub fn main(version: &str, run: fn(&Setup) -> Result<()>) -> Result<()> {
             println!("{version}");
             Ok(())
         }
-        [own, publisher, goal @ ("latency" | "throughput"), ref secrets @ ..] if secrets.len() <= 1 => run(&Setup {
+        [own, publisher, ref secrets @ ..] if secrets.len() <= 1 => run(&Setup {
             own: own.parse()?,
             publisher: publisher.parse()?,
-            is_for_latency: goal == "latency",
             secrets: secrets.first().map(PathBuf::from),
         }),
-        _ => {
-            Err("the arguments are OWN PUBLISHER latency|throughput [SECRETS]. This program is for `bruit-lab race`"
-                .into())
-        }
+        _ => Err("the arguments are OWN PUBLISHER [SECRETS]. This program is for `bruit-lab race`".into()),
     }
 }
 
