@@ -15,7 +15,7 @@ const KEY: &str = "race";
 fn main() -> Result<()> {
     harness::main(zenoh::GIT_VERSION, |setup| {
         let session = zenoh::open(config(setup)?).wait()?;
-        if setup.own == setup.publisher { publish(&session, setup) } else { subscribe(&session) }
+        if setup.own == setup.publisher { publish(&session) } else { subscribe(&session) }
     })
 }
 
@@ -29,11 +29,6 @@ fn config(setup: &Setup) -> Result<Config> {
     let action = if setup.own == setup.publisher { "listen" } else { "connect" };
     let protocol = if setup.secrets.is_some() { "tls" } else { "tcp" };
     config.insert_json5(&format!("{action}/endpoints"), &format!(r#"["{protocol}/{}"]"#, setup.publisher))?;
-    if setup.is_for_latency {
-        // With this transport, the thread that publishes writes to the sockets itself. It has no priorities.
-        config.insert_json5("transport/unicast/qos/enabled", "false")?;
-        config.insert_json5("transport/unicast/lowlatency", "true")?;
-    }
     if let Some(folder) = &setup.secrets {
         let files =
             [("root_ca_certificate", "tls.crt"), ("listen_certificate", "tls.crt"), ("listen_private_key", "tls.key")];
@@ -44,10 +39,9 @@ fn config(setup: &Setup) -> Result<Config> {
     Ok(config)
 }
 
-fn publish(session: &Session, setup: &Setup) -> Result<()> {
+fn publish(session: &Session) -> Result<()> {
     // By default, a publisher drops the messages for which its queue has no room.
-    let publisher = session.declare_publisher(KEY).congestion_control(CongestionControl::Block);
-    let publisher = publisher.express(setup.is_for_latency).wait()?;
+    let publisher = session.declare_publisher(KEY).congestion_control(CongestionControl::Block).wait()?;
     harness::publish(|payloads| payloads.iter().try_for_each(|payload| publisher.put(*payload).wait()))
 }
 

@@ -10,7 +10,7 @@ use bruit_terminal::failure::Failure;
 use bruit_terminal::output::count;
 use serde_json::{Value, json};
 
-use super::systems::{Goal, Hosts, Lane, Options, Program, System};
+use super::systems::{Hosts, Lane, Options, Program, System};
 use super::table::{Table, Unit, number};
 use super::{Race, SIZE};
 use crate::burst::{Burst, Outcome};
@@ -168,15 +168,12 @@ impl Heat<'_, '_> {
         let hosts = Hosts { count: self.receivers + 1, network: Some(self.track.network) };
         let mut lane = Lane::new(self.system, program.clone(), Options::FAST, hosts);
         // The steady streams come first, since an overload leaves its traces in a system.
-        for goal in [Goal::Latency, Goal::Throughput] {
+        for measure in [Self::steady, Self::search] {
             let mut figures = Figures::new();
             for condition in conditions {
                 if condition.concerns(self.system) {
-                    lane.set_up_library(goal, condition.is_encrypted);
-                    figures = match goal {
-                        Goal::Latency => self.steady(&mut lane, condition)?,
-                        Goal::Throughput => self.search(&mut lane, condition)?,
-                    };
+                    lane.set_up_library(condition.is_encrypted);
+                    figures = measure(self, &mut lane, condition)?;
                 }
                 for &(figure, unit, value) in &figures {
                     let row = (&*title(self.receivers, figure), condition.name);

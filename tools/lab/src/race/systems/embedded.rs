@@ -13,20 +13,6 @@ use crate::burst::{Burst, Heard, Outcome};
 use crate::folder::Folder;
 use crate::{encryption, interrupt, network};
 
-/// The figure for which a library is set up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Goal {
-    Latency,
-    Throughput,
-}
-
-/// The settings of a library.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Setup {
-    pub goal: Goal,
-    pub is_encrypted: bool,
-}
-
 /// A publisher and its subscribers.
 pub(super) struct Embedded {
     publisher: Process,
@@ -36,17 +22,13 @@ pub(super) struct Embedded {
 
 impl Embedded {
     /// Starts the processes, and waits until messages reach all subscribers.
-    pub(super) fn start(system: System, program: &Path, hosts: Hosts<'_>, setup: Setup) -> Result<Self, Failure> {
+    pub(super) fn start(system: System, program: &Path, hosts: Hosts<'_>, is_encrypted: bool) -> Result<Self, Failure> {
         let addrs =
             (0..hosts.count).map(|host| hosts.free_addrs(host).map(|[addr]| addr)).collect::<Result<Vec<_>, _>>()?;
-        let secrets = setup.is_encrypted.then(|| make_secrets(system, addrs[0].ip())).transpose()?;
-        let goal = match setup.goal {
-            Goal::Latency => "latency",
-            Goal::Throughput => "throughput",
-        };
+        let secrets = is_encrypted.then(|| make_secrets(system, addrs[0].ip())).transpose()?;
         let start = |host: usize| {
             let mut command = hosts.command(host, program);
-            command.args([addrs[host], addrs[0]].map(|addr| addr.to_string())).arg(goal);
+            command.args([addrs[host], addrs[0]].map(|addr| addr.to_string()));
             Process::spawn(command.args(secrets.iter().map(Folder::path)))
         };
         let publisher = start(0)?;

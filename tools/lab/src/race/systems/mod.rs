@@ -13,8 +13,7 @@ use std::time::Duration;
 
 pub(crate) use agents::{Bruit, Options};
 use bruit_terminal::failure::Failure;
-pub(crate) use embedded::Goal;
-use embedded::{Embedded, Setup};
+use embedded::Embedded;
 pub(crate) use hosts::Hosts;
 pub(crate) use process::Process;
 pub(crate) use serf::Serf;
@@ -151,23 +150,22 @@ pub(crate) struct Lane<'a> {
     pub system: System,
     program: Program,
     options: Options,
-    library: Setup,
+    /// Whether a library encrypts.
+    is_encrypted: bool,
     hosts: Hosts<'a>,
     cluster: Option<Box<dyn Carrier + 'a>>,
 }
 
 impl<'a> Lane<'a> {
-    /// The options apply only to agents. A library is set up for throughput, without encryption.
+    /// The options apply only to agents. A library does not encrypt.
     pub(crate) const fn new(system: System, program: Program, options: Options, hosts: Hosts<'a>) -> Self {
-        let library = Setup { goal: Goal::Throughput, is_encrypted: false };
-        Self { system, program, options, library, hosts, cluster: None }
+        Self { system, program, options, is_encrypted: false, hosts, cluster: None }
     }
 
     /// Ends the cluster if its programs embed a library with other settings.
-    pub(crate) fn set_up_library(&mut self, goal: Goal, is_encrypted: bool) {
-        let setup = Setup { goal, is_encrypted };
-        if matches!(self.system, System::Embedded | System::Zenoh) && setup != self.library {
-            (self.library, self.cluster) = (setup, None);
+    pub(crate) fn set_up_library(&mut self, is_encrypted: bool) {
+        if matches!(self.system, System::Embedded | System::Zenoh) && is_encrypted != self.is_encrypted {
+            (self.is_encrypted, self.cluster) = (is_encrypted, None);
         }
     }
 
@@ -189,7 +187,7 @@ impl<'a> Lane<'a> {
         let mut cluster: Box<dyn Carrier> = match self.system {
             System::Bruit => Box::new(Bruit::start(path, hosts, self.options)?.joined()?),
             System::Nats => Box::new(nats::Nats::start(path, hosts)?),
-            System::Embedded | System::Zenoh => Box::new(Embedded::start(self.system, path, hosts, self.library)?),
+            System::Embedded | System::Zenoh => Box::new(Embedded::start(self.system, path, hosts, self.is_encrypted)?),
             System::Serf | System::Libraries => return Err(Failure::because("this system takes no bursts")),
         };
         interrupt::sleep(Duration::from_secs(1), |_| {})?;
