@@ -12,14 +12,14 @@ use crate::burst::Burst;
 pub(crate) const BLOCK: &str = "burst";
 const FRAMES: &str = "deliveries a second";
 const LINES: &str = "the same if bruit's clients use lines of JSON";
-const BUDGETS: &str = "the same with frames and bruit's default budgets";
+const TUNED: &str = "tuned: with frames, and bruit's budgets lifted";
 const MISSING: &str = "not delivered";
 
 /// The rows, each with its settings of bruit. The other systems have the same figure in all of them.
 const ROWS: [(&str, Options); 3] = [
-    (FRAMES, Options::FAST),
-    (LINES, Options { is_compact: false, ..Options::FAST }),
-    (BUDGETS, Options { has_budgets: true, ..Options::FAST }),
+    (FRAMES, Options::FRAMES),
+    (LINES, Options::DEFAULT),
+    (TUNED, Options { has_budgets: false, ..Options::FRAMES }),
 ];
 /// The pause before each burst, in which the system before it finishes its work.
 const PAUSE: Duration = Duration::from_millis(500);

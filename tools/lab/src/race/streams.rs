@@ -166,7 +166,7 @@ struct Heat<'a, 'n> {
 impl Heat<'_, '_> {
     fn all(&mut self, program: &Program, conditions: &[Condition]) -> Result<(), Failure> {
         let hosts = Hosts { count: self.receivers + 1, network: Some(self.track.network) };
-        let mut lane = Lane::new(self.system, program.clone(), Options::FAST, hosts);
+        let mut lane = Lane::new(self.system, program.clone(), Options::FRAMES, hosts);
         // The steady streams come first, since an overload leaves its traces in a system.
         for measure in [Self::steady, Self::search] {
             let mut figures = Figures::new();

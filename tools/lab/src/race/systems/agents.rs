@@ -31,8 +31,8 @@ pub(crate) struct Options {
 impl Options {
     /// The defaults of the agent and of the control protocol.
     pub(crate) const DEFAULT: Self = Self { is_compact: false, has_budgets: true };
-    /// The settings for many messages.
-    pub(crate) const FAST: Self = Self { is_compact: true, has_budgets: false };
+    /// The defaults of the agent, with the protocol of `bruit publish --lines` and `bruit subscribe --payloads`.
+    pub(crate) const FRAMES: Self = Self { is_compact: true, ..Self::DEFAULT };
 }
 
 /// A cluster of agents with the profile `lan`.
