@@ -101,7 +101,7 @@ pub(super) fn read<T: Send + 'static, const N: usize>(
             let end = is_whole.then(|| turn.node.key_changes().take());
             Some((lent.take()?, end))
         })?;
-        collect(read.rows.take(), &mut items);
+        collect(read.rows.take().into_rows(), &mut items);
         if end.is_some() {
             return Ok(items);
         }
@@ -110,9 +110,9 @@ pub(super) fn read<T: Send + 'static, const N: usize>(
 }
 
 /// Applies rows to the items of earlier ones.
-pub(super) fn collect<T, const N: usize>(rows: Copies<Row<T>, N>, items: &mut Items<T, N>) {
+pub(super) fn collect<T, const N: usize>(rows: impl Iterator<Item = (Row<T>, [Vec<u8>; N])>, items: &mut Items<T, N>) {
     let mut last = EntrySlot::FIRST;
-    for (row, strings) in rows.into_rows() {
+    for (row, strings) in rows {
         match row {
             Row::Restart => items.clear(),
             Row::Slot(slot) => {

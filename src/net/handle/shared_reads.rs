@@ -1,6 +1,7 @@
-//! Copies one shared key out of the node: a small one in one call, and a [large one](super::large_reads) in steps.
+//! Copies shared keys out of the node: several small ones in one call, and a [large one](super::large_reads) in steps.
 
 use core::time::Duration;
+use std::sync::Arc;
 
 use super::Inner;
 use super::large_reads::{self, CopySlot, Items, Row, Size};
@@ -26,6 +27,9 @@ const ENTRIES_PER_STEP: usize = 64;
 /// The age of a write, its class, and its time to live.
 pub(super) type Written = (Duration, Class, Option<Duration>);
 
+/// A shared key, and the write of each of its contributions.
+pub(super) type Found = (SharedKey, Vec<Written>);
+
 /// The meaning of a copied byte string.
 enum Item {
     /// A contribution with its rule. If it counts, its share follows.
@@ -40,6 +44,42 @@ pub(super) fn is_large(node: &Node, key: &[u8]) -> bool {
     node.has_more_entries(key, ENTRIES_PER_STEP)
 }
 
+/// Returns the items that `copy` makes of each entry, for the first of some shared keys and as many more as a step takes.
+fn read_some<T: Send + 'static, const N: usize>(
+    handle: &Inner,
+    keys: Arc<[Key]>,
+    copy: CopySlot<T, N>,
+) -> Result<Vec<Items<T, N>>, CommandError> {
+    let first = keys[0];
+    let (size, rows) = handle.state.copy(move |turn, rows| {
+        let (node, mut work) = (&*turn.node, 0);
+        for key in keys.iter().map(Key::as_bytes) {
+            let entries_per_step = if node.has_set(key) { COSTLY_PER_STEP } else { ENTRIES_PER_STEP };
+            if work >= ENTRIES_PER_STEP || node.has_more_entries(key, entries_per_step) {
+                return (work == 0)
+                    .then(|| Size { slots: Store::entry_slots(node.params().limits()), entries_per_step });
+            }
+            rows.push(Row::Restart, [&[]; N]);
+            let slots = node.contribution_slots(key).map(|slot| {
+                rows.push(Row::Slot(slot), [&[]; N]);
+                copy(turn, key, slot, rows);
+            });
+            work += slots.count().max(1) * (ENTRIES_PER_STEP / entries_per_step);
+        }
+        None
+    })?;
+    if let Some(size) = size {
+        return Ok(vec![large_reads::read(handle, first, size, copy)?]);
+    }
+    let (mut rows, mut all) = (rows.into_rows().skip(1).peekable(), Vec::new());
+    // The rows of each key begin with a restart.
+    while all.is_empty() || rows.next().is_some() {
+        let of_key = core::iter::from_fn(|| rows.next_if(|(row, _)| !matches!(row, Row::Restart)));
+        large_reads::collect(of_key, all.push_mut(Items::new()));
+    }
+    Ok(all)
+}
+
 /// Returns the items that `copy` makes of each entry of a shared key.
 fn read<T: Send + 'static, const N: usize>(
     handle: &Inner,
@@ -47,29 +87,24 @@ fn read<T: Send + 'static, const N: usize>(
     copy: CopySlot<T, N>,
 ) -> Result<Items<T, N>, CommandError> {
     let Some(key) = Key::new(key) else { return handle.state.call(|_| Items::new()) };
-    let (size, rows) = handle.state.copy(move |turn, rows| {
-        let (node, key) = (&*turn.node, key.as_bytes());
-        let entries_per_step = if node.has_set(key) { COSTLY_PER_STEP } else { ENTRIES_PER_STEP };
-        if node.has_more_entries(key, entries_per_step) {
-            return Some(Size { slots: Store::entry_slots(node.params().limits()), entries_per_step });
-        }
-        for slot in node.contribution_slots(key) {
-            rows.push(Row::Slot(slot), [&[]; N]);
-            copy(turn, key, slot, rows);
-        }
-        None
-    })?;
-    if let Some(size) = size {
-        return large_reads::read(handle, key, size, copy);
-    }
-    let mut items = Items::new();
-    large_reads::collect(rows, &mut items);
-    Ok(items)
+    Ok(read_some(handle, [key].into(), copy)?.remove(0))
 }
 
 /// Returns the merged value of a shared key, its contributions, and the write of each.
-pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<(SharedKey, Vec<Written>)>, CommandError> {
+pub(super) fn shared(handle: &Inner, key: &[u8]) -> Result<Option<Found>, CommandError> {
     read(handle, key, copy_entry).map(assemble)
+}
+
+/// Like [`shared`], for the first of some keys and as many more as one call of the event loop takes.
+pub(super) fn some_shared<'a>(
+    handle: &Inner,
+    keys: impl Iterator<Item = &'a [u8]>,
+) -> Result<Vec<Option<Found>>, CommandError> {
+    let keys: Arc<[Key]> = keys.take(ENTRIES_PER_STEP).map_while(Key::new).collect();
+    if keys.is_empty() {
+        return Ok(vec![None]);
+    }
+    Ok(read_some(handle, keys, copy_entry)?.into_iter().map(assemble).collect())
 }
 
 /// Returns the additions of an element to a set that count.
@@ -97,7 +132,7 @@ fn copy_entry(turn: &Turn<'_>, key: &[u8], slot: EntrySlot, rows: &mut Copies<Ro
 }
 
 /// Makes a key of its items, or returns `None` if none of them counts.
-fn assemble(items: Items<Item, 1>) -> Option<(SharedKey, Vec<Written>)> {
+fn assemble(items: Items<Item, 1>) -> Option<Found> {
     let (mut merge, mut all) = (Merge::default(), Vec::new());
     for items in items.into_values() {
         let (mut found, mut share, mut texts) = (None, None, Vec::new());

@@ -3,12 +3,12 @@
 use core::ops::Range;
 use std::sync::{Arc, PoisonError};
 
-use super::shared_reads::Written;
+use super::shared_reads::Found;
 use super::{Handle, shared_reads};
 use crate::net::channels::calls::Turn;
 use crate::net::channels::view_feed::is_control;
 use crate::net::error::CommandError;
-use crate::net::values::keys::{Merged, SharedKey};
+use crate::net::values::keys::Merged;
 use crate::net::wall_clock::wall_ms;
 use crate::node::{Input, Node};
 use crate::state::shared::additions::CHUNK;
@@ -132,8 +132,17 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     #[doc(hidden)]
-    pub fn shared_with_writes(&self, key: &[u8]) -> Result<Option<(SharedKey, Vec<Written>)>, CommandError> {
+    pub fn shared_with_writes(&self, key: &[u8]) -> Result<Option<Found>, CommandError> {
         shared_reads::shared(&self.0, key)
+    }
+
+    /// Like [`Handle::shared_with_writes`], for the first of some keys and as many more as one call of the event loop takes.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
+    pub fn some_shared<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Option<Found>>, CommandError> {
+        shared_reads::some_shared(&self.0, keys)
     }
 }
 

@@ -408,3 +408,22 @@ fn discarding_from_an_absent_set_writes_nothing() {
     assert!(node.wait_ready(PATIENCE));
     assert_eq!((node.discard("blocked", "x"), node.get("blocked")), (Ok(()), None));
 }
+
+#[test]
+fn many_keys_are_read_in_few_calls_as_they_are_one_by_one() {
+    let network = Network::new();
+    let [a] = with_views(&network, ["a"]);
+    let keys: Vec<String> = (0..300).map(|nth| format!("key-{nth}")).collect();
+    // Every tenth key is missing, but one of these is a set of many entries, which takes steps.
+    (1..300).filter(|nth| nth % 10 > 0).for_each(|nth| a.set(&keys[nth], nth.to_string()).expect("room"));
+    (0..100).for_each(|nth| a.insert(&keys[150], format!("{nth:0200}")).expect("room"));
+    let (mut read, mut calls) = (Vec::new(), 0);
+    while read.len() < keys.len() {
+        let found = a.some_shared(keys[read.len()..].iter().map(String::as_bytes)).expect("it answers");
+        read.extend(found.into_iter().map(|found| found.map(|(key, _)| key)));
+        calls += 1;
+    }
+    assert_eq!(read, Vec::from_iter(keys.iter().map(|key| a.shared(key.as_bytes()).expect("it answers"))));
+    assert_eq!(read.iter().flatten().count(), 271);
+    assert!(calls <= 8, "{calls}");
+}

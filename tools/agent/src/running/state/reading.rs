@@ -1,7 +1,7 @@
 //! Looks up keys: attributes, which only their owner writes, and the merged values of shared keys, which all members
 //! may write.
 
-use std::iter::Peekable;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bruit::net::{CommandError, Contributed, Handle, Merged, SharedKey, Value};
@@ -19,6 +19,9 @@ use crate::running::convert;
 
 /// The age of a write, its class (which sets its priority), and its time to live.
 type Written = (Duration, bruit::Class, Option<Duration>);
+
+/// The number of names among which a listing looks for the shared keys of one lookup.
+const LOOK_AHEAD: usize = 64;
 
 /// Returns the key that the request names, with its value.
 pub fn get(replica: &Replica, asked: &asked::Named) -> Result<Got, Failure> {
@@ -91,12 +94,14 @@ pub fn missing(roster: &Roster, asked: &asked::Named, key: &[u8]) -> Failure {
     Failure::new(Code::Failed, cause).advise(advice)
 }
 
-/// Iterates over keys in sorted order, and looks each one up when it is needed. If a shared key and attributes (keys
+/// Iterates over keys in sorted order, and looks a few up at a time. If a shared key and attributes (keys
 /// that belong to one member each) have the same name, the shared key comes first.
 pub struct Listing<'a> {
     handle: &'a Handle,
     roster: Roster,
-    rest: Values,
+    rest: std::vec::IntoIter<Value>,
+    /// The next shared keys of `rest`, as far as they are looked up.
+    found: VecDeque<Option<(SharedKey, Vec<Written>)>>,
     /// Whether the node was ready when the listing began.
     pub is_ready: bool,
     /// Whether the listing leaves out the keys that are not in conflict.
@@ -107,8 +112,6 @@ pub struct Listing<'a> {
     /// The memory that is reserved for the whole listing until the client has read it.
     reservation: Reservation<'a>,
 }
-
-type Values = Peekable<std::vec::IntoIter<Value>>;
 
 impl<'a> Listing<'a> {
     /// Starts a listing of the keys that exist now, have this prefix, and are accepted by `wanted`.
@@ -123,7 +126,8 @@ impl<'a> Listing<'a> {
         Ok(Self {
             handle,
             roster,
-            rest: values.into_iter().peekable(),
+            rest: values.into_iter(),
+            found: VecDeque::new(),
             is_ready,
             is_of_conflicts: false,
             ready: Vec::new().into_iter(),
@@ -135,6 +139,27 @@ impl<'a> Listing<'a> {
     pub const fn takes_shared_memory(&self) -> bool {
         self.reservation.is_shared()
     }
+
+    /// Takes all values of the next key name. Returns one document for the shared key of this name, if it has a value, and
+    /// then one for each member that has an attribute of this name.
+    fn of_next_name(&mut self) -> Result<Vec<Key>, Failure> {
+        let is_shared = |values: &&[Value]| values.iter().any(|value| value.shared);
+        let names = self.rest.as_slice().chunk_by(|one, next| one.key == next.key);
+        let Some(first) = names.clone().next() else { return Ok(Vec::new()) };
+        let mut keys = Vec::new();
+        if is_shared(&first) {
+            if self.found.is_empty() {
+                let next = names.take(LOOK_AHEAD).filter(is_shared).map(|values| &values[0].key[..]);
+                self.found = self.handle.some_shared(next).map_err(convert::refused)?.into();
+            }
+            let found = self.found.pop_front().flatten();
+            keys.extend(found.and_then(|(found, writes)| merged(&self.roster, &first[0].key, found, &writes)));
+        }
+        let count = first.len();
+        let attributes = self.rest.by_ref().take(count).filter(|value| !value.shared);
+        keys.extend(attributes.map(|value| attribute(&self.roster, value)));
+        Ok(keys)
+    }
 }
 
 impl Iterator for Listing<'_> {
@@ -145,8 +170,8 @@ impl Iterator for Listing<'_> {
             if let Some(key) = self.ready.find(|key| key.conflict || !self.is_of_conflicts) {
                 return Some(Ok(key));
             }
-            self.rest.peek()?;
-            match of_next_name(self.handle, &self.roster, &mut self.rest) {
+            self.rest.as_slice().first()?;
+            match self.of_next_name() {
                 Ok(keys) => self.ready = keys.into_iter(),
                 Err(no) => return Some(Err(no)),
             }
@@ -180,29 +205,10 @@ pub fn keys<'a>(replica: &'a Replica, asked: &asked::Keys) -> Result<Listing<'a>
 /// Returns the shared keys that are in conflict.
 pub fn conflicts(replica: &Replica) -> Result<Listing<'_>, Failure> {
     let all = Listing::new(replica, &[], |value| value.shared)?;
-    // Looking a key up takes a call of the event loop, and a conflict needs two writes.
+    // Only keys with two writes can be in conflict, so the others need no lookup.
     let values: Vec<Value> = all.rest.collect();
     let rivals = values.chunk_by(|one, next| one.key == next.key).filter(|writes| writes.len() > 1);
-    Ok(Listing {
-        is_of_conflicts: true,
-        rest: rivals.flatten().cloned().collect::<Vec<_>>().into_iter().peekable(),
-        ..all
-    })
-}
-
-/// Takes all values of the next key name from `rest`. Returns one document for the shared key of this name, if it has a
-/// value, and then one for each member that has an attribute of this name.
-fn of_next_name(handle: &Handle, roster: &Roster, rest: &mut Values) -> Result<Vec<Key>, Failure> {
-    let Some(name) = rest.peek().map(|value| value.key.clone()) else { return Ok(Vec::new()) };
-    let (mut is_shared, mut keys) = (false, Vec::new());
-    while let Some(value) = rest.next_if(|value| value.key == name) {
-        is_shared |= value.shared;
-        keys.extend((!value.shared).then(|| attribute(roster, value)));
-    }
-    if is_shared {
-        keys.splice(..0, shared_key_with_ages(handle, roster, &name)?);
-    }
-    Ok(keys)
+    Ok(Listing { is_of_conflicts: true, rest: rivals.flatten().cloned().collect::<Vec<_>>().into_iter(), ..all })
 }
 
 fn shared_key_with_ages(handle: &Handle, roster: &Roster, key: &[u8]) -> Result<Option<Key>, Failure> {
