@@ -1,13 +1,14 @@
 //! Publishes the rumors of a client. The requests that have arrived together are answered
 //! in one write. While the node has no room, the client is not read, which slows it down.
 
+use std::cell::LazyCell;
 use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use bruit::net::{CommandError, Delivery, Rumor};
-use bruit::{Class, Publication, RumorId, Topic};
+use bruit::{Class, Publication, Refusal, RumorId, Topic};
 use bruit_terminal::failure::{Code, Failure};
 
 use super::answers::named;
@@ -169,8 +170,13 @@ fn attempt(shared: &Shared, publications: &[Publication<'_>], full_since: &mut O
     let (local_batch, timeout) =
         (shared.subscriptions.local_batch(), if may_wait { ANSWER_AFTER } else { Duration::ZERO });
     let outcomes = publications.iter().map(|publication| handle.publish_within(publication, timeout));
-    let outcomes: Vec<_> =
-        outcomes.take_while(|outcome| !may_wait || *outcome != Err(CommandError::QueueFull)).collect();
+    let is_full = |outcome: &Outcome| *outcome == Err(CommandError::QueueFull);
+    let mut outcomes: Vec<_> = outcomes.take_while(|outcome| !may_wait || !is_full(outcome)).collect();
+    // The queue is full because the store is, and that tells the client what to change.
+    let retained = LazyCell::new(|| handle.info().limits.iter().find(|it| it.name == "rumors").map_or(0, |it| it.used));
+    for (outcome, Publication { class, .. }) in outcomes.iter_mut().zip(publications).filter(|(it, _)| is_full(it)) {
+        *outcome = Err(CommandError::Refused(Refusal::RumorsWait { class: *class, retained: *retained }));
+    }
     if let Some(mut batch) = local_batch {
         deliver_locally(shared, publications, &outcomes, &mut batch);
     }
