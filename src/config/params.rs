@@ -9,7 +9,7 @@ use super::question_limits::QuestionLimits;
 use super::rule::Rule;
 use super::voters::Voters;
 use super::zone_links::ZoneLinks;
-use super::{Config, RumorStart, Sends};
+use super::{Config, Profile, RumorStart, Sends};
 use crate::seal::Sealing;
 use crate::types::{ClusterKey, ConfigError, Span, in_range};
 use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, Mode, OVERHEAD_SEALED, RUMOR_OVERHEAD};
@@ -68,6 +68,8 @@ pub struct Params {
     pub(crate) repair_per_second: u32,
     pub(crate) datagrams_per_second: u32,
     pub(crate) bytes_per_second: u32,
+    /// Whether both budgets have the defaults of a LAN, which a stream may exceed.
+    pub(crate) has_default_budgets: bool,
     pub(crate) down_retention: Span,
     pub(crate) revive_interval: Span,
     pub(crate) hello_interval: Span,
@@ -162,6 +164,7 @@ impl Params {
     /// # Errors
     /// Returns the first value that is out of range or contradicts another.
     pub fn new(c: &Config, limits: &Limits) -> Result<Self, ConfigError> {
+        let budgets = |c: &Config| (c.bytes_per_second, c.datagrams_per_second);
         limits.check()?;
         check_ranges(c)?;
         check_order(c)?;
@@ -208,6 +211,7 @@ impl Params {
             repair_per_second: c.repair_per_second,
             datagrams_per_second: c.datagrams_per_second,
             bytes_per_second: c.bytes_per_second,
+            has_default_budgets: budgets(c) == budgets(&Config::new(Profile::Lan)),
             down_retention: c.down_retention.into(),
             revive_interval: c.revive_interval.into(),
             hello_interval: c.hello_interval.into(),

@@ -34,6 +34,7 @@ pub(crate) mod stored;
 pub use delivery::subscriptions::Order;
 pub use publish::Publication;
 pub(crate) use repair::closing::Closing;
+pub(crate) use spread::speedup::Speedup;
 
 use crate::bounded::{Deadlines, MemberSlot, OriginSlot, Ring, TokenBucket, TransmitQueue};
 use crate::config::{Limits, Params};
@@ -127,6 +128,7 @@ pub(crate) struct Rumors {
     /// wait equally long, so a FIFO is enough, which is cheaper than the heap `next_checks`.
     settling: Ring<(Instant, OriginSlot)>,
     pub budgets: RumorBudgets,
+    pub speedup: Speedup,
     request_lottery: RepairLottery,
     /// The slot of a member that has sent rumors, although this node does not know the round-trip time to it yet. This
     /// node soon probes it to measure that time.
@@ -183,6 +185,7 @@ impl Rumors {
                 datagrams: tenth_at_once(params.datagrams_per_second / 4 * 3),
                 bytes: TokenBucket::new(params.bytes_per_second / 4 * 3, params.bytes_per_second / 10),
             },
+            speedup: Speedup::default(),
             request_lottery: RepairLottery::new(),
             unmeasured: None,
         }

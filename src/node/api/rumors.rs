@@ -12,6 +12,12 @@ impl Node {
         self.rumors.published
     }
 
+    /// Lets streams exceed the default budgets. The caller must [pace](Node::pace_rumor) its publications.
+    #[cfg(feature = "net")]
+    pub(crate) fn use_flow_control(&mut self) {
+        self.rumors.speedup = crate::rumors::Speedup::with_flow_control(&self.cx.params);
+    }
+
     /// Flow control. If a rumor of this length must wait for other members, returns the time at which to ask again.
     #[cfg(feature = "net")]
     pub(crate) fn pace_rumor(&mut self, now: crate::Instant, len: usize) -> Option<crate::Instant> {

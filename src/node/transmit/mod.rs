@@ -82,7 +82,7 @@ impl Node {
     /// Whether the rate limits permit a message now. `slot` is the receiver, if it is a member. Probes and their
     /// answers are always permitted.
     fn is_permitted(&mut self, message: Message, slot: Option<MemberSlot>) -> bool {
-        if message.is_immediate() {
+        if message.is_immediate() || self.is_prepaid(message) {
             return true;
         }
         let (now, zones) = (self.cx.now(), &self.members.zones);
@@ -121,7 +121,7 @@ impl Node {
         debug_assert!(len <= room, "no datagram is longer than the path permits");
         debug_assert!(!is_immediate || len <= MIN_MAX_DATAGRAM, "probes fit every path");
         debug_assert!(!matches!(message, Message::PaddedPing { .. }) || len == room, "its ack proves a length");
-        if !is_immediate {
+        if !is_immediate && !self.is_prepaid(message) {
             self.cx.budgets.bytes.take(now, len as u32);
         }
         self.cx.counters.datagrams_sent += 1;

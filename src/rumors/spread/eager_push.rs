@@ -189,12 +189,21 @@ impl Rumors {
 
     /// Takes one datagram from the budget for rumors. Returns `false` if this budget, or one of the hard limits on all
     /// traffic, does not permit it.
-    fn spend_on_push(&mut self, cx: &mut Context) -> bool {
+    fn spend_on_push(&mut self, cx: &mut Context, is_near: bool) -> bool {
+        let first = self.push_queue.next().and_then(|(_, batch)| batch.first());
+        let is_stream =
+            is_near && first.is_some_and(|at| self.origins.get(self.store.get(*at).origin).links.is_stream());
+        if self.speedup.take_prepaid(cx, is_stream) {
+            return true;
+        }
         let now = cx.now();
         let most = cx.params.max_datagram as u32;
         let covered = cx.has_budget() && self.budgets.bytes.covers(now, most) && self.budgets.datagrams.covers(now, 1);
         if covered {
             self.budgets.datagrams.take(now, 1);
+        }
+        if is_stream {
+            self.speedup.note_charge(cx, covered);
         }
         covered
     }
@@ -309,7 +318,7 @@ impl Rumors {
             self.push_queue.skip_peer();
             return ControlFlow::Continue(());
         }
-        if !self.spend_on_push(cx) {
+        if !self.spend_on_push(cx, !members.zones.is_far(peer)) {
             self.delay_batch(cx);
             return ControlFlow::Break(None);
         }

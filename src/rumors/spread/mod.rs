@@ -6,4 +6,5 @@ mod gossip;
 pub(crate) mod peer_loops;
 pub(crate) mod push_queue;
 pub(crate) mod routes;
+pub(super) mod speedup;
 pub(crate) mod tails;

@@ -201,6 +201,7 @@ fn seeded_node(params: Params, identity: &Identity<'_>, now: Instant) -> Result<
     let mut node = Node::new(params, identity, seed, now)?;
     node.drop_reminders();
     node.events().set_paced();
+    node.use_flow_control();
     node.set_secret(u128::from(secret[0]) << 64 | u128::from(secret[1]));
     Ok(node)
 }

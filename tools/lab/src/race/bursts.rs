@@ -16,11 +16,8 @@ const TUNED: &str = "tuned: with frames, and bruit's budgets lifted";
 const MISSING: &str = "not delivered";
 
 /// The rows, each with its settings of bruit. The other systems have the same figure in all of them.
-const ROWS: [(&str, Options); 3] = [
-    (FRAMES, Options::FRAMES),
-    (LINES, Options::DEFAULT),
-    (TUNED, Options { has_budgets: false, ..Options::FRAMES }),
-];
+const ROWS: [(&str, Options); 3] =
+    [(FRAMES, Options::FRAMES), (LINES, Options::DEFAULT), (TUNED, Options { has_budgets: false, ..Options::FRAMES })];
 /// The pause before each burst, in which the system before it finishes its work.
 const PAUSE: Duration = Duration::from_millis(500);
 
