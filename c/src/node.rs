@@ -44,7 +44,7 @@ impl bruit_node {
     /// Takes the next event, if one is waiting, and converts it to the form for C programs.
     fn take(&self, data: &mut Room) -> Option<bruit_event> {
         let mut spare = self.spare.lock().unwrap_or_else(PoisonError::into_inner);
-        let incoming = self.handle.try_next_reusing(&mut spare)?;
+        let incoming = self.handle.next_reusing(Duration::ZERO, &mut spare)?;
         let event = bruit_event::of_incoming(&incoming, data);
         if let Incoming::Delivery(Delivery::Rumor(rumor)) = incoming {
             *spare = rumor.payload;

@@ -209,8 +209,8 @@ fn lost_events_leave_one_marker() {
     until_all_see(all.iter().copied(), alive);
     until("one founding and six arrivals do not fit into two places", || io(&a.stats(), "events_lost") >= 5);
     let lost = io(&a.stats(), "events_lost");
-    assert!(a.try_event().is_some_and(|e| !matches!(e, Event::Resync { .. })), "the oldest stay");
-    assert!(a.try_event().is_some_and(|e| !matches!(e, Event::Resync { .. })));
+    assert!(a.next_event(Duration::ZERO).is_some_and(|e| !matches!(e, Event::Resync { .. })), "the oldest stay");
+    assert!(a.next_event(Duration::ZERO).is_some_and(|e| !matches!(e, Event::Resync { .. })));
     let marker = wait_event(&a, "the marker comes by itself", |_| true);
     assert!(matches!(marker, Event::Resync { lost: n } if n >= lost), "{marker:?} after {lost}");
     // A program that does not read its events must not harm the cluster: all nodes are still members (R25).

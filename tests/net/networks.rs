@@ -56,7 +56,9 @@ fn flood(shaper: &str, options: &Options) {
         while published < RUMORS && slow.try_publish(Topic::from_u64(1), Class::Urgent, &payload).is_ok() {
             published += 1;
         }
-        heard += core::iter::from_fn(|| fast.try_rumor()).filter(|got| matches!(got, Delivery::Rumor(_))).count();
+        heard += core::iter::from_fn(|| fast.next_rumor(Duration::ZERO))
+            .filter(|got| matches!(got, Delivery::Rumor(_)))
+            .count();
         heard == RUMORS
     });
     until(&format!("{shaper}: the link is too slow"), || io(&slow.stats(), "send_waits") > 0);
@@ -64,7 +66,8 @@ fn flood(shaper: &str, options: &Options) {
     let lost = ["lost_full", "lost_no_buffers", "lost_other"].map(|name| io(&stats, name));
     assert_eq!(lost, [0; 3], "{shaper}");
     for node in [&slow, &fast] {
-        let dead = std::iter::from_fn(|| node.try_event()).find(|event| matches!(event, Event::Failed(_)));
+        let dead =
+            std::iter::from_fn(|| node.next_event(Duration::ZERO)).find(|event| matches!(event, Event::Failed(_)));
         assert_eq!(dead, None, "{shaper}");
     }
 }

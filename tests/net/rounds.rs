@@ -97,7 +97,7 @@ fn publications_of_one_round_share_datagrams() {
     a.step(now).expect("nothing is waited for");
     assert_eq!(a.io(0, "rumors_taken"), all);
     round(&mut b, now);
-    assert_eq!(std::iter::from_fn(|| reader.try_rumor()).count() as u64, all);
+    assert_eq!(std::iter::from_fn(|| reader.next_rumor(Duration::ZERO)).count() as u64, all);
 }
 
 #[test]
@@ -137,10 +137,10 @@ fn received_acks_are_read_before_timeouts() {
         }
     }
     round(&mut b, now);
-    while seen.try_event().is_some() {}
+    while seen.next_event(Duration::ZERO).is_some() {}
     let (answered, due) = (a.node(0).counters().probes_answered, next(&mut a));
     a.step(due + HELD_UP).expect("time is up: nothing is waited for");
-    assert_eq!(seen.try_event(), None, "nobody is suspected");
+    assert_eq!(seen.next_event(Duration::ZERO), None, "nobody is suspected");
     let counters = a.node(0).counters();
     assert_eq!((counters.accusations, counters.probes_answered), (0, answered + 1));
     assert_eq!(seen.info().health, 0, "the node is not to blame");

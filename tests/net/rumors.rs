@@ -2,6 +2,7 @@
 //! time limit.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bruit::net::{CommandError, Delivery, Handle, Loop, Options, Rumor};
 use bruit::wire::{Kind, State};
@@ -83,8 +84,15 @@ fn subscribers_receive_each_rumor_once() {
     until("c has it too, and does not want it", || {
         c.stats().counters.iter().any(|(name, n)| *name == "rumors_new" && *n == 5)
     });
-    assert_eq!((a.try_rumor(), b.try_rumor(), c.try_rumor()), (None, None, None), "nothing twice, none of one's own");
-    assert!(b.try_event().is_some() && std::iter::from_fn(|| b.try_event()).all(|e| !matches!(e, Event::Rumor(_))));
+    assert_eq!(
+        (a.next_rumor(Duration::ZERO), b.next_rumor(Duration::ZERO), c.next_rumor(Duration::ZERO)),
+        (None, None, None),
+        "nothing twice, none of one's own"
+    );
+    assert!(
+        b.next_event(Duration::ZERO).is_some()
+            && std::iter::from_fn(|| b.next_event(Duration::ZERO)).all(|e| !matches!(e, Event::Rumor(_)))
+    );
 }
 
 #[test]
@@ -136,7 +144,7 @@ fn batches_of_any_length_wake_the_event_loop() {
         let (mut read, mut spare) = (Vec::new(), Vec::with_capacity(8));
         let memory = spare.as_ptr();
         until("all rumors are read", || {
-            while let Some(Delivery::Rumor(rumor)) = b.try_rumor_reusing(&mut spare) {
+            while let Some(Delivery::Rumor(rumor)) = b.next_rumor_reusing(Duration::ZERO, &mut spare) {
                 read.push(rumor.id);
                 spare = rumor.payload;
             }
@@ -237,7 +245,11 @@ fn slow_readers_can_reread_lost_rumors() {
     assert_eq!(next(&b), Delivery::Reread { origin, boot, to: N + 1 });
     b.reread(NodeId::from_name("nobody"), 7, u64::MAX).expect("room");
     assert_eq!(next(&b), Delivery::Reread { origin: NodeId::from_name("nobody"), boot: 7, to: 0 });
-    assert_eq!((b.try_rumor(), io(&b.stats(), "rumors_unread")), (None, N - 5), "reading again loses nothing");
+    assert_eq!(
+        (b.next_rumor(Duration::ZERO), io(&b.stats(), "rumors_unread")),
+        (None, N - 5),
+        "reading again loses nothing"
+    );
 }
 
 /// A program that does not read its rumors does not stop its node, so the node stays a member (R24, R25).
@@ -268,7 +280,7 @@ fn a_sleeping_reader_harms_no_member() {
             node.members().iter().filter(|member| member.state == State::Alive).count() == nodes.len()
         });
         let dead = |event: &Event| matches!(event, Event::Failed(_));
-        assert_eq!(std::iter::from_fn(|| node.try_event()).find(dead), None);
+        assert_eq!(std::iter::from_fn(|| node.next_event(Duration::ZERO)).find(dead), None);
     }
 
     let has_all = || count(&asleep.stats().counters, &"rumors_new") >= last;

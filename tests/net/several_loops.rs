@@ -51,7 +51,7 @@ fn read_all(node: &Handle, publishers: usize) {
             other => panic!("{}: a rumor was to come: {other:?}, after {last:?}", node.name()),
         }
     }
-    assert_eq!((last.len(), node.try_rumor()), (publishers, None), "{}", node.name());
+    assert_eq!((last.len(), node.next_rumor(Duration::ZERO)), (publishers, None), "{}", node.name());
 }
 
 /// Publishes one rumor after the other, since datagrams with many rumors may concern several event loops. Returns whether
@@ -162,7 +162,7 @@ fn each_event_loop_has_a_queue_and_a_reader_of_its_own() {
     receiver.reread(origin, boot, 1).expect("room");
     (1..=10).for_each(|sequence| assert_eq!(next_id(&readers[2]), (origin, sequence)));
     assert_eq!(readers[2].next(PATIENCE), Some(Delivery::Reread { origin, boot, to: 10 }));
-    assert_eq!(receiver.try_rumor(), None, "the handle reads the same queues");
+    assert_eq!(receiver.next_rumor(Duration::ZERO), None, "the handle reads the same queues");
 
     // The readers do not keep the node running, so all of them see its end.
     drop(receiver);

@@ -60,7 +60,7 @@ fn nodes_sharing_a_loop_are_members() {
             let heard = node.next_rumor(PATIENCE);
             assert!(matches!(&heard, Some(Delivery::Rumor(r)) if r.id == id), "{}: {heard:?}", node.name());
         }
-        assert_eq!(nodes[0].try_rumor(), None);
+        assert_eq!(nodes[0].next_rumor(Duration::ZERO), None);
         nodes.iter().for_each(Handle::stop);
         assert!(running.join().expect("no panic").is_ok());
     }

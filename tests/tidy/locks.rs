@@ -27,7 +27,7 @@ const PERMITTED: [(&str, &str, &str); 16] = [
     ("member_snapshot.rs", "seqlock::read", "rumor loops call `try_read`"),
     ("on_demand.rs", "seqlock::read", "only handles read"),
     ("queue.rs", "Mutex", "only the thread whose turn it is locks"),
-    ("reader_backoff.rs", "spin_loop", "only readers spin"),
+    ("reader_backoff.rs", "crossbeam", "only readers spin"),
     ("seqlock.rs", "spin_loop", "only `read` spins"),
     ("shared.rs", "Mutex", "only handles lock"),
     ("storage.rs", "Mutex", "only handles and the writer thread lock"),

@@ -26,13 +26,11 @@ fn everyday_calls_allocate_nothing() {
         // The second write of a series is left to the reader.
         assert_eq!(a.get("hits").and_then(|hits| hits.parse()), Some(nth + 1));
         let id = a.publish(topic, Class::Urgent, &[7; 1_000][nth..]).expect("a member publishes");
-        let began = std::time::Instant::now();
         let rumor = loop {
-            match b.try_next_reusing(&mut spare) {
-                Some(Incoming::Delivery(Delivery::Rumor(rumor))) => break rumor,
-                Some(_) | None => assert!(began.elapsed() < PATIENCE, "the rumor has not come"),
+            if let Incoming::Delivery(Delivery::Rumor(rumor)) = b.next_reusing(PATIENCE, &mut spare).expect("it comes")
+            {
+                break rumor;
             }
-            std::thread::yield_now();
         };
         assert_eq!(rumor.id, id);
         spare = rumor.payload;

@@ -144,7 +144,7 @@ fn running_loops_never_allocate() {
             }
             // If the machine is busy, the answers may come too late. That does not matter here.
             let _ = (node.zones(), node.suspicions());
-            while node.try_event().is_some() {}
+            while node.next_event(Duration::ZERO).is_some() {}
             for class in Class::ALL {
                 // If the node's queue is full, it refuses the rumor. That does not matter here.
                 let _ = node.try_publish(Topic::new("zero"), *class, &[7; 100]);
@@ -157,7 +157,9 @@ fn running_loops_never_allocate() {
         nodes[4].set_tags([("heard", &*heard.to_string())]).expect("it is short");
         heard += std::iter::from_fn(|| nodes[3].try_next()).filter(|i| matches!(i, Incoming::Delivery(_))).count();
         for node in nodes[1..].iter().filter(|node| node.id() != nodes[3].id()) {
-            heard += std::iter::from_fn(|| node.try_rumor()).filter(|d| matches!(d, Delivery::Rumor(_))).count();
+            heard += std::iter::from_fn(|| node.next_rumor(Duration::ZERO))
+                .filter(|d| matches!(d, Delivery::Rumor(_)))
+                .count();
         }
         if joined.elapsed() > RUN / 4 {
             victim.stop();

@@ -67,27 +67,28 @@ impl Handle {
     /// ```
     #[must_use]
     pub fn next(&self, timeout: Duration) -> Option<Incoming> {
-        let take = || self.take(&mut Vec::new());
-        match if timeout == Duration::ZERO { take() } else { reader_backoff::spin(take) } {
-            Ok(incoming) => Some(incoming),
-            Err(NoItem::Empty) if timeout > Duration::ZERO => self.sleep_for_next(timeout),
-            Err(NoItem::Empty | NoItem::Ended) => None,
-        }
+        self.next_reusing(timeout, &mut Vec::new())
     }
 
     /// Returns what [`Handle::next`] would return if something is waiting, and `None` otherwise. Never blocks.
     #[must_use]
     pub fn try_next(&self) -> Option<Incoming> {
-        self.try_next_reusing(&mut Vec::new())
+        self.next(Duration::ZERO)
     }
 
-    /// Like [`Handle::try_next`], but allocates no memory. The payload of a rumor takes the memory of `spare`, which is
-    /// then empty. Move the payload back into `spare` when it has been read. The capacity of `spare` should be
-    /// [`Limits::rumor_payload`](crate::Limits::rumor_payload); if it is too small, it grows.
+    /// Like [`Handle::next`], but allocates no memory. The payload of a rumor takes the memory of `spare`, which is
+    /// then empty. Move the payload back into `spare` when it has been read. If its capacity is too small, it grows.
     #[must_use]
-    pub fn try_next_reusing(&self, spare: &mut Vec<u8>) -> Option<Incoming> {
-        let shared = &*self.0.shared;
-        shared.signal.take_or_lower(|| self.take(spare).ok(), || shared.has_stopped())
+    pub fn next_reusing(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Incoming> {
+        let inner = &*self.0;
+        if timeout == Duration::ZERO {
+            return inner.shared.signal.take_or_lower(|| self.take(spare).ok(), || inner.shared.has_stopped());
+        }
+        let sources: [&dyn Source; 4] = [&*inner.events, &*inner.notices, &*inner.changes, inner.rumors()];
+        match reader_backoff::spin(|| self.take(spare)) {
+            Err(NoItem::Empty) => sleep_for_item(sources, timeout, || self.take(spare)).ok(),
+            taken => taken.ok(),
+        }
     }
 
     /// Iterates over everything that the node has for the program, as [`Handle::next`] returns it. Waits without a time
@@ -109,12 +110,6 @@ impl Handle {
     #[must_use]
     pub fn next_event(&self, timeout: Duration) -> Option<Event> {
         take_within(&self.0.events, timeout).ok().inspect(|event| self.note_event(event))
-    }
-
-    /// Returns the next event if one is waiting, and `None` otherwise.
-    #[must_use]
-    pub fn try_event(&self) -> Option<Event> {
-        self.next_event(Duration::ZERO)
     }
 
     /// Makes the next view show the member that an event is about.
@@ -193,14 +188,6 @@ impl Handle {
         }?;
         inner.turn.store((kind + 1) % KINDS, Relaxed);
         Ok(incoming)
-    }
-
-    /// Sleeps until one of the queues has an item, and takes it. Returns `None` if the time `timeout` passes first, or if
-    /// the node has ended and everything is read.
-    fn sleep_for_next(&self, timeout: Duration) -> Option<Incoming> {
-        let inner = &*self.0;
-        let sources: [&dyn Source; 4] = [&*inner.events, &*inner.notices, &*inner.changes, inner.rumors()];
-        sleep_for_item(sources, timeout, || self.take(&mut Vec::new())).ok()
     }
 }
 

@@ -24,15 +24,8 @@ impl Handle {
     #[must_use]
     pub fn members(&self) -> Vec<Member> {
         let mut members = Vec::new();
-        self.members_into(&mut members);
+        self.0.shared.snapshot.read(&mut members);
         members
-    }
-
-    /// Like [`Handle::members`], but fills a list, which is cleared first. Returns `true` if all records are from the
-    /// same moment. Returns `false` if the table changed too often during the copy: then each record is consistent in
-    /// itself, but the records may be from slightly different moments.
-    pub fn members_into(&self, members: &mut Vec<Member>) -> bool {
-        self.0.shared.snapshot.read(members)
     }
 
     /// Calls `visit` with every member in the table, this node included, in no particular order. Unlike

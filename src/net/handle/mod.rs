@@ -93,7 +93,7 @@ pub use self::wait_any::Waiter;
 /// | keys that are durable or expire, merge rules, versions and writers | [`set_with`](Self::set_with), [`write`](Self::write), [`write_shared`](Self::write_shared), [`values`](Self::values), [`shared`](Self::shared) |
 /// | knowing that others hold a write | [`wait_held`](Self::wait_held) |
 /// | members that have failed or left, round-trip times | [`members`](Self::members) |
-/// | items of one kind, without blocking, or without allocation | [`next_event`](Self::next_event), [`try_next`](Self::try_next), [`try_next_reusing`](Self::try_next_reusing) |
+/// | items of one kind, without blocking, or without allocation | [`next_event`](Self::next_event), [`try_next`](Self::try_next), [`next_reusing`](Self::next_reusing) |
 /// | acting only in the majority | [`fence`](Self::fence), [`may_hold_fence`](Self::may_hold_fence) |
 /// | replacing the encryption key of the cluster | [`keyring`](Self::keyring) |
 /// | monitoring | [`info`](Self::info), [`stats`](Self::stats) |

@@ -66,7 +66,7 @@ impl RumorReader {
     }
 
     /// Like [`RumorReader::next`], but allocates no memory for the payload: it takes the memory of `spare`, as with
-    /// [`Handle::try_next_reusing`].
+    /// [`Handle::next_reusing`].
     #[must_use]
     pub fn next_reusing(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
         let read = self.reader.next(timeout, spare);

@@ -94,20 +94,14 @@ impl Handle {
     /// [`Handle::rumor_readers`].
     #[must_use]
     pub fn next_rumor(&self, timeout: Duration) -> Option<Delivery> {
-        self.let_reread(self.0.rumors().next(timeout, &mut Vec::new()))
+        self.next_rumor_reusing(timeout, &mut Vec::new())
     }
 
-    /// Returns the next delivery (a rumor, or a report that rumors were lost) if one is waiting, and `None` otherwise.
+    /// Like [`Handle::next_rumor`], but allocates no memory: the payload takes the memory of `spare`, as with
+    /// [`Handle::next_reusing`]. This is the fastest way to read many rumors.
     #[must_use]
-    pub fn try_rumor(&self) -> Option<Delivery> {
-        self.try_rumor_reusing(&mut Vec::new())
-    }
-
-    /// Like [`Handle::try_rumor`], but allocates no memory: the payload takes the memory of `spare`, as with
-    /// [`Handle::try_next_reusing`]. This is the fastest way to read many rumors.
-    #[must_use]
-    pub fn try_rumor_reusing(&self, spare: &mut Vec<u8>) -> Option<Delivery> {
-        self.let_reread(self.0.rumors().try_read(spare).ok())
+    pub fn next_rumor_reusing(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
+        self.let_reread(self.0.rumors().next(timeout, spare))
     }
 
     /// When too many deliveries wait for the reader, the event loop stops repeating old rumors. If the reader has now

@@ -10,6 +10,8 @@ use core::cell::Cell;
 use core::time::Duration;
 use std::time::Instant;
 
+use crossbeam_utils::Backoff;
+
 use super::mailbox::{Mailbox, NoItem};
 
 /// The number of times that [`spin`] spins. Each spin is twice as long as the last, and all take a few microseconds.
@@ -67,9 +69,10 @@ pub(crate) fn spin_and_always_yield<T>(mut take: impl FnMut() -> Result<T, NoIte
 }
 
 fn spin_without_yields<T>(take: &mut impl FnMut() -> Result<T, NoItem>) -> Result<T, NoItem> {
-    for look in 0..SPINS {
+    let backoff = Backoff::new();
+    for _ in 0..SPINS {
         match take() {
-            Err(NoItem::Empty) => (0..1 << look).for_each(|_| core::hint::spin_loop()),
+            Err(NoItem::Empty) => backoff.spin(),
             taken => return taken,
         }
     }

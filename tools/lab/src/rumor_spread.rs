@@ -74,7 +74,7 @@ impl RumorSpread {
     }
 
     fn read(&mut self, member: usize, handle: &Handle) {
-        while let Some(delivery) = handle.try_rumor() {
+        while let Some(delivery) = handle.next_rumor(Duration::ZERO) {
             match delivery {
                 Delivery::Rumor(rumor)
                     if self.received_at[member].is_none() && rumor.payload.starts_with(&self.number.to_le_bytes()) =>

@@ -5,8 +5,10 @@ use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::SeqCst;
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Wake;
+
+use crossbeam_utils::sync::{Parker, Unparker};
 
 use super::arrangement::Arrangement;
 use super::error::ClusterKeysError;
@@ -52,9 +54,9 @@ pub(crate) struct OwnKeys {
     listener: Mutex<Listener>,
     /// Held while keys are passed to the event loops, so that all get them in the same order.
     state: Mutex<State>,
-    /// Whether the thread that follows orders has work.
-    is_woken: Mutex<bool>,
-    woken: Condvar,
+    /// The thread that follows orders sleeps here.
+    parker: Mutex<Parker>,
+    unparker: Unparker,
     is_following: AtomicBool,
     /// How long to try to join with one key.
     pub(super) join_patience: Duration,
@@ -120,7 +122,7 @@ impl State {
 
 impl Wake for OwnKeys {
     fn wake(self: Arc<Self>) {
-        self.notify();
+        self.unparker.unpark();
     }
 }
 
@@ -133,12 +135,13 @@ impl OwnKeys {
         };
         state.on_stored(sealing);
         let told = KeyringChange { keys: ids(sealing), stored: ids(sealing) };
+        let parker = Parker::new();
         Self {
             starting: Mutex::default(),
             listener: Mutex::new(Listener { store: None, told }),
             state: Mutex::new(state),
-            is_woken: Mutex::default(),
-            woken: Condvar::new(),
+            unparker: parker.unparker().clone(),
+            parker: Mutex::new(parker),
             is_following: AtomicBool::new(false),
             join_patience,
         }
@@ -161,15 +164,9 @@ impl OwnKeys {
         self.is_following.store(true, SeqCst);
     }
 
-    fn notify(&self) {
-        *locked(&self.is_woken) = true;
-        self.woken.notify_one();
-    }
-
     /// Waits until keys or orders may have changed, but not longer than `timeout`.
     pub(super) fn wait(&self, timeout: Duration) {
-        let waited = self.woken.wait_timeout_while(locked(&self.is_woken), timeout, |is_woken| !*is_woken);
-        *waited.unwrap_or_else(PoisonError::into_inner).0 = false;
+        locked(&self.parker).park_timeout(timeout);
     }
 
     /// Sets the function that is told of changes; `None` drops it.
@@ -180,7 +177,7 @@ impl OwnKeys {
         listener.told.keys = listener.told.stored.clone();
         drop(listener);
         drop(former);
-        self.notify();
+        self.unparker.unpark();
     }
 
     /// Takes the keys that the program has stored, except removed ones. If the node follows orders, they apply too.
@@ -189,7 +186,7 @@ impl OwnKeys {
         let kept = without_removed(handle, sealing.clone()).map_err(SetSealingError::Command)?;
         let kept = kept.ok_or(SetSealingError::Removed)?;
         state.on_stored(sealing);
-        self.notify();
+        self.unparker.unpark();
         let passed = if self.is_following() { state.apply(handle, Some(&kept)) } else { state.pass(handle, kept) };
         passed.map_err(SetSealingError::Command)
     }
@@ -206,7 +203,7 @@ impl OwnKeys {
         state.fingerprints.insert(id, fingerprint);
         state.arrangement.on_added(id);
         state.arrangement.keep_using(handle.adopted_key());
-        self.notify();
+        self.unparker.unpark();
         state.apply(handle, Some(&sealing)).map_err(ClusterKeysError::Command)
     }
 

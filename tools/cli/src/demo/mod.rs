@@ -189,7 +189,8 @@ impl Demo {
         let number = self.nodes.start(name, LOOPBACK).map_err(not_started(name))?;
         let second = self.nodes[number].clone();
         let reported = |node: &Handle| {
-            std::iter::from_fn(|| node.try_event()).any(|event| matches!(event, Event::NameConflict { .. }))
+            std::iter::from_fn(|| node.next_event(Duration::ZERO))
+                .any(|event| matches!(event, Event::NameConflict { .. }))
         };
         self.step("name_conflict", start, &[first, second.clone()], reported, "reports the conflict")?;
         self.gone.add(&second);

@@ -109,7 +109,7 @@ pub fn read(node: &Handle, start: Instant, progress: &Progress) -> Heard {
         'waiting: for _ in 0..READS_MAX {
             let now = start.elapsed();
             for _ in 0..READS_AT_ONCE {
-                let Some(next) = node.try_rumor_reusing(&mut payload) else { break 'waiting };
+                let Some(next) = node.next_rumor_reusing(Duration::ZERO, &mut payload) else { break 'waiting };
                 settled += heard.delivery(next, now, &mut payload);
             }
         }

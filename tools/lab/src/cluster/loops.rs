@@ -158,7 +158,7 @@ impl Cluster for Loops {
     fn take_reports(&mut self, reports: &mut Vec<ViewReport>) {
         let at = Instant::now();
         for by in 0..self.locations.len() {
-            while let Some(event) = self.nodes.get(by).and_then(Handle::try_event) {
+            while let Some(event) = self.nodes.get(by).and_then(|node| node.next_event(Duration::ZERO)) {
                 reports.extend(view_change(&event).map(|change| ViewReport { at, by, change }));
             }
         }

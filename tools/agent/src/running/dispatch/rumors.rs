@@ -38,7 +38,7 @@ fn pass_on(shared: &Shared, first: Delivery, batch: &mut Batch) {
         shared.loads.count(&delivery);
         fan_out.add(&delivery, &shared.names);
         let mut spare = if let Delivery::Rumor(rumor) = delivery { rumor.payload } else { Vec::new() };
-        next = if fan_out.is_full() { None } else { handle.try_rumor_reusing(&mut spare) };
+        next = if fan_out.is_full() { None } else { handle.next_rumor_reusing(Duration::ZERO, &mut spare) };
     }
     fan_out.finish();
 }
