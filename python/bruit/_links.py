@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import re
+import select
 import selectors
 import socket
 import stat
@@ -28,6 +29,9 @@ _REQUESTS_MAX = 16
 _REQUEST_BYTES_MAX = 512 << 10
 # The longest timeout that `poll` takes, almost 25 days. A longer one counts as no limit.
 _WAIT_MAX = 2**31 // 1000
+# The time within which most answers come.
+_BRIEF_WAIT_MS = 50
+_DECODER = json.JSONDecoder()
 
 
 class Link(Connection):
@@ -57,14 +61,57 @@ class Link(Connection):
             # The two classes differ before Python 3.10.
             raise TimeoutError(*error.args) from None
 
+    def exchange(self, cmd: str, fields: Line) -> Line:
+        """A quicker `request`, for a connection that only this thread uses, and on which only the answer comes."""
+        try:
+            self.send(cmd, **fields)
+            received = bytearray()
+            while not received.endswith(b"\n"):
+                self._wait_for_answer()
+                received += self._read_some()
+        except TypeError:
+            raise
+        except BaseException:
+            # The next request would get the answer to this one.
+            self.close()
+            raise
+        # The agent may have added why it closes the connection.
+        answer: Line = _DECODER.raw_decode(received.decode())[0]
+        if "error" in answer and "code" in answer:
+            raise _reworded(Refused(answer))
+        return answer
+
+    def _wait_for_answer(self) -> None:
+        """Waits briefly without the copy of the descriptor that `wait` makes. If another thread closes the connection
+        meanwhile, and its number is used again, only this moment is lost. eventlet removes `poll`."""
+        if (poll := getattr(select, "poll", None)) is not None and (descriptor := self._socket.fileno()) >= 0:
+            polling = poll()
+            polling.register(descriptor, select.POLLIN)
+            if polling.poll(_BRIEF_WAIT_MS):
+                return
+        self.wait(selectors.EVENT_READ, self.timeout)
+
+    def _read_some(self) -> bytes:
+        """Returns the bytes that have arrived, if any."""
+        with self._lock:
+            self._check_open()
+            try:
+                part = self._socket.recv(1 << 16)
+            except BlockingIOError:
+                return b""
+        if not part:
+            raise ConnectionError(f"the agent at {self.path} has closed the connection")
+        return part
+
     def request_all(self, cmd: str, requests: Iterable[Line]) -> list[Line]:
         """Sends requests without waiting for each answer. Returns all answers, or raises the first refusal."""
-        given = ({name: value for name, value in fields.items() if value is not None} for fields in requests)
-        texts = [json.dumps({"cmd": cmd, **fields}) + "\n" for fields in given]
-        if any(len(text) > _REQUEST_BYTES_MAX for text in texts):
+        given = [{"cmd": cmd, **{name: it for name, it in fields.items() if it is not None}} for fields in requests]
+        # One call encodes all. Within a text, the quotes around `cmd` would be escaped.
+        texts = json.dumps(given)[1:-1].replace(', {"cmd"', '\n{"cmd"').encode().splitlines()
+        if max(map(len, texts), default=0) >= _REQUEST_BYTES_MAX:
             # The agent would close the connection, and skip the later requests.
             raise Refused({"error": f"a request can have at most {_REQUEST_BYTES_MAX} bytes; none was sent", "code": 2})
-        rest, received, missing = memoryview("".join(texts).encode()), bytearray(), len(texts)
+        rest, received, missing = memoryview(b"\n".join([*texts, b""])), bytearray(), len(texts)
         try:
             while missing:
                 # The agent reads no further request while its answers wait.
@@ -74,11 +121,8 @@ class Link(Connection):
                     # The next read says that the agent has ended.
                     with contextlib.suppress(BrokenPipeError):
                         rest = rest[self._socket.send(rest) if rest else 0 :]
-                with self._lock, contextlib.suppress(BlockingIOError):
-                    if not (part := self._socket.recv(1 << 16)):
-                        raise ConnectionError(f"the agent at {self.path} has closed the connection")
-                    received += part
-                    missing -= min(missing, part.count(b"\n"))
+                received += (part := self._read_some())
+                missing -= min(missing, part.count(b"\n"))
         except BaseException:
             # The next request would get the answers to these.
             self.close()
@@ -93,10 +137,10 @@ class Link(Connection):
 
     def is_usable(self) -> bool:
         """Whether an idle connection is still open. The agent writes to one only to say why it closes it."""
-        with contextlib.suppress(ConnectionError, Refused):
-            if self.poll() is None:
-                return True
-        return False
+        try:
+            return not self._read_some()
+        except ConnectionError:
+            return False
 
     def __del__(self) -> None:
         if hasattr(self, "_socket"):
@@ -175,7 +219,7 @@ class Links:
     def request(self, cmd: str, **fields: Any) -> Line:
         """Sends a request that the agent answers at once."""
         with self.borrow() as link:
-            return link.request(cmd, **fields)
+            return link.exchange(cmd, fields)
 
     @contextlib.contextmanager
     def borrow(self) -> Iterator[Link]:
