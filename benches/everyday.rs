@@ -1,7 +1,7 @@
 //! Times the everyday calls of a `Handle`, with default settings, and counts the allocations of the calling thread.
 //!
 //! Two real nodes run on loopback. Each call is repeated in a series, at first with a small store, and then with one
-//! that is two thirds full. The last rows are streams of rumors, from the first call until the last rumor is read.
+//! that is half full. The last rows are streams of rumors, from the first call until the last rumor is read.
 
 #[path = "support/allocations.rs"]
 #[expect(dead_code, reason = "other benches use the rest")]
@@ -41,7 +41,7 @@ fn time(name: &str, keys: usize, mut call: impl FnMut()) {
         }
     });
     let (each, allocations) = (began.elapsed() / calls, tally.allocations as f64 / f64::from(calls));
-    println!("{name:<32} {keys:>5} keys {each:>10.2?} {allocations:>6.2} allocations");
+    println!("{name}: {keys} keys, {} ns, {allocations:.2} allocations", each.as_nanos());
 }
 
 fn calls(node: &Handle, keys: usize) {
@@ -57,6 +57,7 @@ fn calls(node: &Handle, keys: usize) {
     time("insert", keys, || node.insert("who", &next()[..1]).expect("there is room"));
     time("set_attribute", keys, || node.set_attribute("load", next()).expect("there is room"));
     time("add, then get", keys, || drop(black_box(node.add("hits", 1).map(|()| node.get("hits")))));
+    time("publish", keys, || _ = node.publish(Topic::new("t"), Class::Urgent, &[0; 100]).expect("it is a member"));
 }
 
 /// Publishes as fast as possible, and prints the rate at which the rumors are read.
@@ -94,7 +95,7 @@ fn stream(publisher: &Handle, reader: &Handle, len: usize) {
 fn main() {
     let a = start("a", None);
     let b = start("b", Some(&a));
-    [100, 2_700].into_iter().for_each(|keys| calls(&a, keys));
+    [100, 2_000].into_iter().for_each(|keys| calls(&a, keys));
     b.subscribe(None, Order::Origin).expect("there is room");
     [9, 64, 333, 1_000].into_iter().for_each(|len| stream(&a, &b, len));
 }
