@@ -6,6 +6,7 @@
 use arrayvec::ArrayVec;
 
 use crate::bounded::{MemberSlot, OriginSlot};
+use crate::config::Limits;
 use crate::context::{Context, Message};
 use crate::members::Members;
 use crate::rumors::store::RumorStore;
@@ -34,13 +35,18 @@ pub(crate) struct OwnStream<'a> {
 }
 
 impl OwnStream<'_> {
-    /// Returns the sequence number up to which the followers must have all rumors before `len` more bytes are stored.
-    fn last_at_risk(self, cx: &Context, len: usize) -> Option<u64> {
-        let (_, oldest) = self.store.oldest().filter(|_| self.store.room_for(len).is_none())?;
-        let is_kept = oldest.origin == self.origin && oldest.age(cx.now()) < cx.params.gossip_interval * KEPT_INTERVALS;
-        // A member that holds a rumor for in-order delivery stores the missing earlier ones after it, and as many later
-        // ones. So less than half a store may be under way.
-        is_kept.then(|| self.last.min(oldest.sequence + u64::from(self.store.len() / 16 * 9)))
+    /// Returns how many rumors may be under way. A member that holds one for in-order delivery stores the missing earlier
+    /// ones after it, and as many later ones. So this is less than half a store.
+    fn window(self, limits: &Limits) -> u64 {
+        let mean_len = self.store.bytes_used().div_ceil(self.store.len().max(1)).max(1);
+        let capacity = limits.rumors.min(limits.rumor_bytes / mean_len);
+        u64::from((capacity * 7 / 16).min(limits.rumor_window))
+    }
+
+    /// Whether a rumor is retained, and recent enough to wait for its repair.
+    fn keeps(self, cx: &Context, sequence: u64) -> bool {
+        let is_recent = |index| self.store.get(index).age(cx.now()) < cx.params.gossip_interval * KEPT_INTERVALS;
+        self.store.find(self.origin, sequence).is_some_and(is_recent)
     }
 }
 
@@ -89,12 +95,12 @@ impl Pacing {
             self.choose_followers(cx, members);
             self.poll(cx, members, own, |_| true);
         }
-        let at_risk = own.last_at_risk(cx, len).unwrap_or(0);
+        let at_risk = own.last.saturating_sub(own.window(&cx.params.limits));
         let waits_for = |follower: &Follower| {
             follower.complete < at_risk
                 && follower.silent_since.is_none_or(|at| now.since(at) < interval * SILENT_INTERVALS)
         };
-        if !self.followers.iter().any(waits_for) {
+        if !self.followers.iter().any(waits_for) || !own.keeps(cx, at_risk) {
             self.bytes_since += len;
             return None;
         }
