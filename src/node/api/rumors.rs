@@ -18,14 +18,14 @@ impl Node {
         self.rumors.speedup = crate::rumors::Speedup::with_flow_control(&self.cx.params);
     }
 
-    /// Flow control. If a rumor of this length must wait for other members, returns the time at which to ask again.
+    /// Flow control. If the next rumor must wait for other members, returns the time at which to ask again.
     #[cfg(feature = "net")]
-    pub(crate) fn pace_rumor(&mut self, now: crate::Instant, len: usize) -> Option<crate::Instant> {
+    pub(crate) fn pace_rumor(&mut self, now: crate::Instant) -> Option<crate::Instant> {
         self.set_now(now);
         let last = self.rumors.published?;
         let origin = self.rumors.origins.find(last.origin, last.boot)?;
         let own = crate::rumors::publish::pacing::OwnStream { store: &self.rumors.store, origin, last: last.sequence };
-        self.rumors.pacing.pace(&mut self.cx, &self.members, own, len)
+        self.rumors.pacing.pace(&mut self.cx, &self.members, own)
     }
 
     /// Makes room for a bulk rumor of this length as for an urgent one, because such a one waits behind it.

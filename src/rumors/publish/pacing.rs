@@ -11,11 +11,14 @@ use crate::context::{Context, Message};
 use crate::members::Members;
 use crate::rumors::store::RumorStore;
 use crate::types::Instant;
+use crate::wire::Digest;
 
 /// In a larger cluster, the followers are a random sample.
 const FOLLOWERS_MAX: usize = 16;
-/// The followers are polled this often while the publisher fills its store once.
-const POLLS_PER_STORE: u32 = 8;
+/// The followers are polled this often while the publisher fills its window once.
+const POLLS_PER_WINDOW: u64 = 3;
+/// The window is divided among at most this many streams.
+const STREAMS_MAX: u64 = 16;
 /// A publisher that waits polls this often in a gossip interval.
 const POLLS_PER_INTERVAL: u32 = 32;
 /// Nobody waits for a follower that has been silent for this many gossip intervals.
@@ -23,7 +26,7 @@ const SILENT_INTERVALS: u32 = 2;
 /// Nobody waits to keep a rumor that is this many gossip intervals old.
 const KEPT_INTERVALS: u32 = 10;
 /// A poll requests a rumor that is this far in the future. Whoever lacks a requested rumor answers with its digest.
-const POLL_AHEAD: u64 = 1 << 24;
+pub(in crate::rumors) const POLL_AHEAD: u64 = 1 << 24;
 
 /// The rumors that this node has published.
 #[derive(Clone, Copy)]
@@ -36,11 +39,11 @@ pub(crate) struct OwnStream<'a> {
 
 impl OwnStream<'_> {
     /// Returns how many rumors may be under way. A member that holds one for in-order delivery stores the missing earlier
-    /// ones after it, and as many later ones. So this is less than half a store.
+    /// ones after it, and as many later ones. Another stream may add a window meanwhile, so this is less than a third of a store.
     fn window(self, limits: &Limits) -> u64 {
         let mean_len = self.store.bytes_used().div_ceil(self.store.len().max(1)).max(1);
         let capacity = limits.rumors.min(limits.rumor_bytes / mean_len);
-        u64::from((capacity * 7 / 16).min(limits.rumor_window))
+        u64::from((capacity * 5 / 16).min(limits.rumor_window))
     }
 
     /// Whether a rumor is retained, and recent enough to wait for its repair.
@@ -62,46 +65,63 @@ struct Follower {
 #[derive(Debug, Default)]
 pub(crate) struct Pacing {
     followers: ArrayVec<Follower, FOLLOWERS_MAX>,
-    /// The last own sequence number at the last poll of all followers.
-    polled_after: u64,
-    /// The bytes of the publications since then.
-    bytes_since: usize,
+    /// The numbers of own and of other rumors at the last poll of all followers.
+    polled_after: (u64, u64),
+    /// How many streams as fast as the own one have filled the store before that poll. 0 before the first.
+    streams: u64,
     polled_at: Instant,
+    /// As a follower: a stream of which rumors are missing, and the time of its last poll.
+    behind: Option<(OriginSlot, Instant)>,
+    /// The last own sequence number before this node fell behind. Its own rumors evict held ones too.
+    last_in_step: u64,
 }
 
 impl Pacing {
-    /// Notes the watermark of a member, from its digest of this node's own rumors.
-    pub(in crate::rumors) fn note_watermark(&mut self, own: OwnStream<'_>, member: MemberSlot, complete: u64) {
-        if let Some(follower) = self.followers.iter_mut().find(|follower| follower.slot == member) {
-            let is_too_late = complete < own.last && own.store.find(own.origin, complete + 1).is_none();
-            (follower.complete, follower.silent_since) = (if is_too_late { u64::MAX } else { complete }, None);
+    /// Notes a member's digest of this node's own rumors. If it retains none, it is [busy](Self::is_busy).
+    pub(in crate::rumors) fn note_digest(&mut self, own: OwnStream<'_>, member: MemberSlot, digest: &Digest) {
+        let Some(follower) = self.followers.iter_mut().find(|follower| follower.slot == member) else { return };
+        follower.silent_since = None;
+        if digest.complete < own.last && own.store.find(own.origin, digest.complete + 1).is_none() {
+            follower.complete = u64::MAX;
+        } else if digest.kept > 0 || follower.complete == u64::MAX {
+            follower.complete = digest.complete;
         }
     }
 
-    /// Must precede each publication of a stream. If a payload of `len` bytes has to wait for a follower, returns the time
+    /// Notes a poll of an origin. Returns whether that has to wait, since its rumors would evict those that this node holds
+    /// back for another stream.
+    pub(in crate::rumors) fn is_busy(&mut self, cx: &Context, origin: OriginSlot, has_gap: bool) -> bool {
+        let other = self.recently_behind(cx).filter(|(behind, _)| *behind != origin);
+        self.behind = other.or(has_gap.then_some((origin, cx.now())));
+        other.is_some()
+    }
+
+    fn recently_behind(&self, cx: &Context) -> Option<(OriginSlot, Instant)> {
+        self.behind.filter(|(_, at)| cx.now().since(*at) < cx.params.gossip_interval / 2)
+    }
+
+    /// Must precede each publication of a stream. If it has to wait for a follower, returns the time
     /// at which to try again, unless a datagram arrives earlier.
-    pub(crate) fn pace(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        own: OwnStream<'_>,
-        len: usize,
-    ) -> Option<Instant> {
-        let (now, interval, limits) = (cx.now(), cx.params.gossip_interval, &cx.params.limits);
-        if own.last.saturating_sub(self.polled_after) >= u64::from(limits.rumors.div_ceil(POLLS_PER_STORE))
-            || self.bytes_since >= (limits.rumor_bytes / POLLS_PER_STORE) as usize
-        {
-            (self.polled_after, self.bytes_since) = (own.last, 0);
+    pub(crate) fn pace(&mut self, cx: &mut Context, members: &Members, own: OwnStream<'_>) -> Option<Instant> {
+        let (now, interval) = (cx.now(), cx.params.gossip_interval);
+        let window = own.window(&cx.params.limits).div_ceil(if self.streams == 0 { STREAMS_MAX } else { self.streams });
+        let published = own.last.saturating_sub(self.polled_after.0);
+        if published > window / POLLS_PER_WINDOW {
+            let all = published + cx.counters.rumors_new - self.polled_after.1;
+            self.streams = (all - published / 8).div_ceil(published).clamp(self.streams / 2, STREAMS_MAX);
+            self.polled_after = (own.last, cx.counters.rumors_new);
             self.choose_followers(cx, members);
             self.poll(cx, members, own, |_| true);
         }
-        let at_risk = own.last.saturating_sub(own.window(&cx.params.limits));
+        let at_risk = own.last.saturating_sub(window);
         let waits_for = |follower: &Follower| {
             follower.complete < at_risk
                 && follower.silent_since.is_none_or(|at| now.since(at) < interval * SILENT_INTERVALS)
         };
-        if !self.followers.iter().any(waits_for) || !own.keeps(cx, at_risk) {
-            self.bytes_since += len;
+        if self.recently_behind(cx).is_none() {
+            self.last_in_step = own.last;
+        }
+        if self.last_in_step >= at_risk && !self.followers.iter().any(waits_for) || !own.keeps(cx, at_risk) {
             return None;
         }
         let pause = interval / POLLS_PER_INTERVAL;

@@ -44,7 +44,7 @@ impl Rumors {
         }
         if let Some(sender) = sender {
             let own = OwnStream { store: &self.store, origin, last: self.last_own() };
-            self.pacing.note_watermark(own, sender, digest.complete);
+            self.pacing.note_digest(own, sender, digest);
         }
         self.confirmed.arrived = self.confirmed.arrived.max(digest.complete);
         if digest.kept > 0 {

@@ -9,6 +9,7 @@ use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest};
 use crate::rumors::messages::rumor_start::RawRumorStartRequest;
+use crate::rumors::publish::pacing::POLL_AHEAD;
 use crate::types::{DropReason, Instant};
 use crate::wire::{Kind, RawDigest, RawRumor, RawRumorIds, RumorIds, SECTION_HEADER, Writer};
 
@@ -80,6 +81,8 @@ impl Rumors {
             // A request of the origin itself is a poll.
             if let Some(slot) = sender.slot.filter(|_| sender.id != ids.origin) {
                 self.origins.get_mut(origin).links.graft(slot);
+                self.speedup.requested +=
+                    u64::from(if members.zones.is_far(slot) { 0 } else { ids.which.count_ones() });
             }
             let message = Message::RumorSupply { origin, base: ids.base, which: ids.which };
             let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
@@ -140,7 +143,11 @@ impl Rumors {
         debug_assert_eq!(left, 0, "each rumor was written, is not available or is too long");
         if lacking != 0 {
             // Write the digest after the rumors. In front of them, it might leave no room for the longest rumor.
-            if !writer.push(Kind::RumorDigests, &RawDigest::new(&self.digest_of_first(cx, origin))) {
+            let (mut digest, window) = (self.digest_of_first(cx, origin), &self.origins.get(origin).window);
+            if base >= window.highest() + POLL_AHEAD / 2 && self.pacing.is_busy(cx, origin, window.has_gap()) {
+                digest.kept = 0;
+            }
+            if !writer.push(Kind::RumorDigests, &RawDigest::new(&digest)) {
                 return lacking;
             }
             cx.counters.sent_one(Kind::RumorDigests);

@@ -22,6 +22,8 @@ pub(crate) struct Speedup {
     prepaid: u32,
     /// Whether the datagram that is being written is one of these.
     pub is_prepaid: bool,
+    /// The number of rumors that near members have requested, also in vain.
+    pub requested: u64,
     stepped_at: Instant,
     /// The counts of pushed and of requested rumors then.
     counts: (u64, u64),
@@ -49,7 +51,7 @@ impl Speedup {
     /// Notes that a datagram of a stream was charged to the budgets, or is held back by them.
     pub(super) fn note_charge(&mut self, cx: &Context, is_covered: bool) {
         self.was_held |= !is_covered && !cx.is_congested();
-        self.adapt(cx.now(), cx.params.gossip_interval, (cx.counters.rumors_pushed, cx.counters.rumors_supplied));
+        self.adapt(cx.now(), cx.params.gossip_interval, (cx.counters.rumors_pushed, self.requested));
         if is_covered {
             self.prepaid = self.factor.saturating_sub(1);
         }

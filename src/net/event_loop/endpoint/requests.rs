@@ -112,7 +112,7 @@ impl Endpoint {
         for _ in 0..if self.node.phase() == Phase::Joined { PUBLICATIONS_PER_ROUND } else { 0 } {
             let has_pressing = self.publications.has_pressing();
             let Some(publication) = self.publications.first() else { break };
-            self.paced_until = self.node.pace_rumor(now, publication.payload.len());
+            self.paced_until = self.node.pace_rumor(now);
             if self.paced_until.is_some() {
                 break;
             }
