@@ -182,7 +182,11 @@ async fn a_next_that_is_cancelled_after_the_arrival_loses_nothing(way: Way) {
 async fn a_cancelled_publication_arrives_once(way: Way) {
     let [speaker, listener] = two(way).await;
     for byte in 0..10 {
-        cancel_pending(speaker.publish(Topic::new("t"), Class::Urgent, [byte])).await;
+        // A publication is queued at its first poll, unless it has to wait behind a write.
+        if byte % 2 == 1 {
+            cancelled(speaker.set_attribute("k", [byte])).await;
+        }
+        cancelled(speaker.publish(Topic::new("t"), Class::Urgent, [byte])).await;
         assert_eq!(hear(&listener).await, byte);
     }
     publish(&speaker, 10).await;
