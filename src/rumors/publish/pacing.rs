@@ -25,7 +25,7 @@ const POLLS_PER_INTERVAL: u32 = 32;
 const SILENT_INTERVALS: u32 = 2;
 /// Nobody waits to keep a rumor that is this many gossip intervals old.
 const KEPT_INTERVALS: u32 = 10;
-/// A poll requests a rumor that is this far in the future. Whoever lacks a requested rumor answers with its digest.
+/// A poll requests a rumor that is this far in the future. The follower lacks it, and so answers with its digest.
 pub(in crate::rumors) const POLL_AHEAD: u64 = 1 << 24;
 
 /// The rumors that this node has published.
