@@ -41,15 +41,17 @@ without_omissions() {
 # Usage: cargo_with dev|ci COMMAND ARGUMENT... Other packages would mean other features, and so another build of the library.
 cargo_with() {
     local packages=(--workspace)
-    [ "$1" = dev ] || packages=(-p bruit -p bruit-cli -p bruit-benches --features bruit-benches/instructions)
+    [ "$1" = dev ] || packages=(-p bruit -p bruit-cli -p bruit-lab -p bruit-benches --features bruit-benches/instructions)
     cargo "$2" --locked --profile "$1" "${packages[@]}" "${@:3}"
 }
 
-# Usage: built_bruit dev|ci. Builds the command, and prints its path. With a test, it gets the library that the tests have.
-built_bruit() {
-    cargo_with "$1" build --quiet --bin bruit --test trace --message-format json-render-diagnostics |
-        sed -n 's|.*"executable":"\([^"]*/bruit\)".*|\1|p'
+# Usage: built dev|ci PROGRAM. Builds a program, and prints its path. With a test, it gets the library that the tests have.
+built() {
+    cargo_with "$1" build --quiet --bin "$2" --test trace --message-format json-render-diagnostics |
+        sed -n 's|.*"executable":"\([^"]*/'"$2"'\)".*|\1|p'
 }
+
+built_bruit() { built "$1" bruit; }
 
 # Usage: build_static FOLDER. Builds the static program as FOLDER/bruit. The script for images checks that it needs no libraries.
 build_static() {
@@ -59,11 +61,11 @@ build_static() {
 
 # Usage: play FROM..TO [OPTION...]. Plays random histories with debug assertions, and leaves the report in `$scratch/report`.
 play() {
-    local bruit
-    bruit=$(built_bruit dev)
+    local lab
+    lab=$(built dev bruit-lab)
     echo "histories of the seeds $*"
     # With a fixed threshold, glibc maps the large tables of each node anew, and does not clear used memory for them.
-    MALLOC_MMAP_THRESHOLD_=262144 "$bruit" sim swarm --seeds "$@" >"$scratch/report" || { cat "$scratch/report"; return 1; }
+    MALLOC_MMAP_THRESHOLD_=262144 "$lab" swarm --seeds "$@" >"$scratch/report" || { cat "$scratch/report"; return 1; }
     tail -n 4 "$scratch/report"
 }
 

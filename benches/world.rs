@@ -15,9 +15,9 @@
 
 #![allow(missing_docs, reason = "`criterion_group!` writes a public function without a doc")]
 
-use bruit::sim::World;
-use bruit::sim::experiment::Base;
 use bruit::{Profile, Span};
+use bruit_sim::World;
+use bruit_sim::experiment::Base;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 
 /// Returns a cluster of `nodes` that has nothing left to gossip.

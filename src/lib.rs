@@ -39,8 +39,8 @@
 //! # Your own event loop
 //! The protocol runs in a [`Node`], a state machine without I/O. It never blocks, reads no clock, draws no randomness
 //! from the system and touches no socket: time, a random seed and received bytes are arguments. The event loop in
-//! [`net`], the virtual network in `sim`, the fuzzers and the benchmarks all drive the same `Node` through the same
-//! five calls. Your own event loop can do so too:
+//! [`net`], the simulator, the fuzzers and the benchmarks all drive the same `Node` through the same five calls.
+//! Your own event loop can do so too:
 //!
 //! ```
 //! use bruit::{BootId, Config, Identity, Instant, Node, Params};
@@ -96,16 +96,14 @@
 //!   the log of your program. The target is `bruit`. There are events for changes of the membership, for what an
 //!   operator should fix, and for dropped datagrams and errors of the socket, summed up. `docs/tracing.md` lists them.
 //! - `testing`: real nodes on a network in memory, which your tests can cut and on which they can crash nodes.
-//! - `sim`, `plan`: the simulator and the planner.
+//! - `sim-hooks`: what the crate `bruit-sim`, the simulator, needs to look into a node. Programs have no use for it.
 //!
-//! # Wire format, simulator and planner
-//! A program that only runs a node needs none of these modules.
+//! # Wire format and data folders
+//! A program that only runs a node needs neither of these modules.
 //!
 //! - [`wire`]: the layout of datagrams. `docs/wire.md` specifies it, and `docs/protocol.md` the behavior, for authors of
 //!   a peer in another language.
 //! - [`folder`]: the files in which a node survives a restart.
-//! - `sim`: the simulator, which runs real nodes in virtual time.
-//! - `plan`: the planner, which predicts speed and cost.
 //!
 //! # Reading the source
 //! `ARCHITECTURE.md` has a map of the code, a glossary and the reasons for its design. Begin with `node/receive` and
@@ -127,6 +125,8 @@ mod context;
 mod events;
 mod fences;
 pub mod folder;
+#[doc(hidden)]
+pub mod internals;
 mod life;
 mod measure;
 mod members;
@@ -134,14 +134,10 @@ mod members;
 pub mod net;
 mod node;
 pub mod owners;
-#[cfg(feature = "plan")]
-pub mod plan;
 mod proposals;
 mod questions;
 mod rumors;
 pub mod seal;
-#[cfg(feature = "sim")]
-pub mod sim;
 mod snapshot;
 mod state;
 #[cfg(feature = "testing")]

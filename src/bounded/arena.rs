@@ -150,7 +150,7 @@ impl<const PACE: usize> Arena<PACE> {
     }
 
     /// Flips one bit of the value at an offset, as a memory error would.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn flip(&mut self, offset: u32, bit: usize) {
         self.ring[offset as usize + HEADER + bit / 8] ^= 1 << (bit % 8);
     }

@@ -98,7 +98,7 @@ impl<S: Slot + Ord + core::fmt::Debug> Deadlines<S> {
 
     /// Checks that no entry of the heap is earlier than its parent, and that `positions` has the right index for each
     /// key.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self) {
         for (at, (due, key)) in self.heap.iter().enumerate() {
             assert!(self.heap[at.saturating_sub(1) / 2] <= (*due, *key), "the heap is not in order at {at}");

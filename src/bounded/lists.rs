@@ -150,7 +150,7 @@ impl Lists {
     }
 
     /// Checks that each list is a ring of exactly those slots that `list_of` assigns to the list.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self) {
         let mut listed = 0;
         for list in 0..(self.links.len() - self.list_of.len()) as u8 {
@@ -167,7 +167,7 @@ impl Lists {
     }
 
     /// Returns each slot that is in a list, with the number of its list.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn listed(&self) -> impl Iterator<Item = (u32, u8)> + '_ {
         (0..).zip(&self.list_of).filter_map(|(slot, list)| Some((slot, list.checked_sub(1)?)))
     }

@@ -36,7 +36,7 @@ impl<K: Copy + Ord, S: Slot> Ranking<K, S> {
         Marks::memory_bytes(slots) + slots * size_of::<K>() + (slots + 1) * size_of::<[u32; 3]>()
     }
 
-    #[cfg(any(test, feature = "sim"))]
+    #[cfg(any(test, feature = "sim-hooks"))]
     pub fn len(&self) -> usize {
         self.size(self.link(ROOT)) as usize
     }

@@ -168,7 +168,7 @@ impl<S: Slot> SlotSet<S> {
     }
 
     /// Checks that each bit of a higher level says whether its word in the level below has any bit set.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self) {
         for pair in self.levels.windows(2) {
             for (at, word) in self.words[pair[0]..pair[1]].iter().enumerate() {

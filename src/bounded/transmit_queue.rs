@@ -244,7 +244,7 @@ impl<const CLASSES: usize, S: Slot> TransmitQueue<CLASSES, S> {
     }
 
     /// Checks the lists, and that the counts and the bits of each class agree with them.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self) {
         self.lists.check_invariants();
         let mut found = ([0; CLASSES], [0; CLASSES]);

@@ -19,13 +19,14 @@ pub use crate::wire::Mode;
 #[cfg(feature = "net")]
 pub(crate) use admit::AdmitRule;
 pub use admit::Applicant;
+pub(crate) use bounds::DEGREE_MAX;
+pub use bounds::SENDS_MAX;
 pub use bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX};
-pub(crate) use bounds::{DEGREE_MAX, SENDS_MAX};
 pub use fast_suspicion::FastSuspicion;
 pub use identity::Identity;
 pub use limits::Limits;
 pub(crate) use limits::PROFILE_BYTES_MAX;
-pub(crate) use params::FastParams;
+pub use params::FastParams;
 pub use params::Params;
 pub use question_limits::{QUESTION_PAYLOAD_MAX, QuestionLimits};
 pub use rule::Rule;

@@ -112,8 +112,10 @@ pub(crate) struct FenceParams {
 
 /// The validated form of [`FastSuspicion`](crate::FastSuspicion).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FastParams {
+pub struct FastParams {
+    /// The time between two fast pings.
     pub interval: Span,
+    /// The least silence after which a neighbour is suspected.
     pub silence: Span,
 }
 
@@ -131,7 +133,7 @@ impl Params {
     }
 
     /// Divides the limits on datagrams and bytes per second among several event loops that work for one node.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(crate) fn divide_budgets(&mut self, loops: u32) {
         // A burst must have room for the longest datagram.
         let bytes_min = 10 * self.max_datagram as u32;
@@ -141,7 +143,7 @@ impl Params {
     }
 
     /// Removes everything that an event loop does not need if it handles only rumors.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(crate) fn handle_only_rumors(&mut self) {
         (self.voters, self.fence, self.questions, self.fast) = (None, None, None, None);
         self.has_made_key = false;

@@ -254,7 +254,7 @@ impl Context {
     }
 
     /// Checks the heap of deadlines.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn check_timers(&self) {
         self.timers.check_invariants();
     }

@@ -302,7 +302,7 @@ pub enum Notice {
 macro_rules! names {
     (match self { $($notice:pat => $name:literal,)* }) => {
         /// The names of all notices.
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "sim-hooks")]
         pub(crate) const NAMES: &'static [&'static str] = &[$($name,)*];
 
         /// Returns the name of the notice for logs and other output.

@@ -35,7 +35,7 @@ impl Census {
         members * size_of::<NodeId>() + 4 * Marks::memory_bytes(members)
     }
 
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn get(&self, slot: MemberSlot) -> Option<Entry> {
         let [is_tagged, is_up, has_left] = [&self.tagged, &self.up, &self.left].map(|marks| marks.contains(slot));
         self.id_at(slot).map(|id| Entry { id, is_tagged, is_up, has_left })

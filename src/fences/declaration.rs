@@ -20,7 +20,7 @@ impl Fences {
     }
 
     /// Returns this node as a voter.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) const fn own_seat(&self) -> super::seats::seating::Seat {
         self.voter.seat()
     }

@@ -278,7 +278,7 @@ impl Electorate {
     }
 
     /// Compares the census with the members. This node's own entry is read at each count.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self, members: &Members) {
         for slot in members.table.used_slots(LOCAL_SLOT.next()) {
             let is_read = !self.unread.contains(&slot.number());

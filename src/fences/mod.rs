@@ -208,7 +208,7 @@ impl Fences {
     }
 
     /// Compares all that is kept about the voters with the members.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn check_invariants(&self, members: &Members) {
         self.electorate.check_invariants(members);
     }

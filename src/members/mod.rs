@@ -74,7 +74,7 @@ use updates::spread::Spread;
 use zones::table::Zones;
 use zones::topology::Topology;
 
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-hooks")]
 use crate::context::Timer;
 use crate::wire::State;
 
@@ -193,7 +193,7 @@ impl Members {
     }
 
     /// Checks that the roster, the suspicions, the probes and the fingerprint agree with the member table.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn check_invariants(&self) {
         let members = || self.table.slots().map(|slot| (slot, self.table.get(slot)));
         self.table.check_invariants();
@@ -261,7 +261,7 @@ impl Members {
     }
 
     /// Checks that each pending probe, suspicion, relay and removal of a down member has its timer armed.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn check_timers(&self, cx: &Context) {
         for slot in self.table.slots() {
             let member = self.table.get(slot);
@@ -314,4 +314,4 @@ impl Members {
 }
 
 /// The burst size of the rate limit `claims_per_second`, in updates. Each update is sent to `fanout` peers.
-pub(crate) const CLAIMS_BURST: u32 = 4;
+pub const CLAIMS_BURST: u32 = 4;

@@ -56,7 +56,7 @@ impl Sweeps {
     pub const NONE: Self = Self { unfinished: [None; Sweep::KINDS], slots_in_step: SLOTS_IN_STEP, pause: Span::ZERO };
 
     /// Lets the simulator take shorter steps, with a pause between them.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn set_pace(&mut self, slots: u32, pause: Span) {
         (self.slots_in_step, self.pause) = (slots.clamp(1, SLOTS_IN_STEP), pause);
     }

@@ -18,7 +18,7 @@ mod transmit;
 
 pub use crate::life::handover::Handover;
 #[cfg(feature = "net")]
-pub(crate) use api::removals::Removal;
+pub use api::removals::Removal;
 pub use snapshots::SnapshotStatus;
 pub use snapshots::write::SnapshotPart;
 

@@ -106,7 +106,7 @@ impl Admitted {
     }
 
     /// Checks the indexes against a pass over the records, which come with their topics.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(super) fn check_invariants(&self, records: &[(Exchange, Topic)]) {
         let used = || records.iter().zip(0..).filter(|((record, _), _)| record.step != Step::Free);
         assert_eq!((self.by_offer.len(), self.by_topic.len()), (used().count(), used().count()));

@@ -95,7 +95,7 @@ impl Buffer {
         &mut self.bytes[extent.at as usize..][..extent.len as usize]
     }
 
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(super) fn is_empty(&self) -> bool {
         self.payloads_left as usize + 1 == self.gaps.capacity()
     }

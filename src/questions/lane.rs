@@ -359,7 +359,7 @@ impl Lane {
     }
 
     /// Checks that the counts agree with the records, and that no record waits for ever.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(super) fn check_invariants(&self) {
         let used = || self.exchanges.iter().zip(0..).filter(|(record, _)| record.step != Step::Free);
         assert_eq!(used().count(), self.open as usize);

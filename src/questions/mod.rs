@@ -114,7 +114,7 @@ impl Questions {
     }
 
     /// Sets the number of questions on a topic that the program can handle at once. Further ones wait at their askers.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(crate) fn set_at_once(&mut self, cx: &mut Context, members: &Members, topic: Topic, at_once: u16) {
         for lane in &mut self.lanes {
             if let Some(answered) = lane.answered(topic) {
@@ -365,7 +365,7 @@ impl Questions {
         }
     }
 
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn check_invariants(&self) {
         self.lanes.iter().for_each(Lane::check_invariants);
     }

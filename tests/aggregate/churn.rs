@@ -1,7 +1,7 @@
 //! Tests averaging by gossip while members join and crash, contributed numbers change, and the network is partitioned.
 
 use bruit::Span;
-use bruit::sim::{Death, HostId};
+use bruit_sim::{Death, HostId};
 
 use super::support::{Cluster, NAME, Numbers, contribute, rounds, set_loss, spec, two_zones, worst};
 

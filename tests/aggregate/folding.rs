@@ -1,7 +1,7 @@
 //! Tests aggregates over a key of the replicated state: every member must compute the same totals.
 
-use bruit::sim::{Death, HostId};
 use bruit::{Class, Instant, Sketch, Span, Write};
+use bruit_sim::{Death, HostId};
 
 use super::support::{Cluster, set_loss, two_zones};
 

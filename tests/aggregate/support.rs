@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{HostId, Latency, Link, Observer, Passing, Spec, World};
 use bruit::wire::Section;
 use bruit::{Profile, Span};
+use bruit_sim::{HostId, Latency, Link, Observer, Passing, Spec, World};
 
 use crate::common::clusters::{busy, formed};
 use crate::common::params::params;

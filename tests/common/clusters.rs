@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use bruit::sim::{Bounds, Build, HostId, Latency, Link, Observer, Spec, World};
 use bruit::{Node, Params, Span};
+use bruit_sim::{Bounds, Build, HostId, Latency, Link, Observer, Spec, World};
 
 /// Returns the name of a node of [`cluster`].
 pub fn name(n: usize) -> String {

@@ -4,8 +4,8 @@
 //! or are paused, and one may leave or crash. First all links work, then only those of the graph. At last a partition
 //! strikes in the middle of a change, and both sides go on changing their voters.
 
-use bruit::sim::{Bounds, Death, Fate, HostId, Spec};
 use bruit::{NodeId, Phase, Rng, Span, Voters};
+use bruit_sim::{Bounds, Death, Fate, HostId, Spec};
 
 use super::checker::{Answers, Checker, Cluster};
 use super::{TTL, all_valid, force_if_lost, params, restart, resume, slew_clocks};

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
-use bruit::sim::{HostId, Observer, Passing, World};
 use bruit::{Instant, Node, Notice, Phase, Span};
+use bruit_sim::{HostId, Observer, Passing, World};
 
 use crate::rules::graphs::NODES;
 

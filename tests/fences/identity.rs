@@ -1,7 +1,7 @@
 //! Tests that a seat belongs to a folder or to a process, and that only a majority or an operator gives it to another.
 
-use bruit::sim::{Build, Death, HostId, Spec, World};
 use bruit::{Instant, Phase, Refusal, Span, Standing, Voters};
+use bruit_sim::{Build, Death, HostId, Spec, World};
 
 use super::{TTL, params};
 

@@ -18,8 +18,8 @@ mod resizing;
 
 use std::sync::Arc;
 
-use bruit::sim::{Bounds, Fate, HostId, Spec};
 use bruit::{Config, Params, Phase, Profile, Rng, Span, Voters};
+use bruit_sim::{Bounds, Fate, HostId, Spec};
 
 use crate::common::params::{params_with, small_limits};
 use crate::rules::graphs::{Graph, NODES, shapes};

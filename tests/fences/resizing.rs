@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Config, Instant, NodeId, Phase, Profile, Span, Standing, Voters, VotersError};
+use bruit_sim::{Death, HostId, Spec, World};
 
 use crate::common::clusters::form;
 use crate::common::params::{params_with, small_limits};

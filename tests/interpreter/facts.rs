@@ -1,8 +1,9 @@
 //! The commands of test scripts that print facts without times, so that many seeds give the same answer. Scenarios use
 //! them to say what must hold, and to show that they have met their case.
 
-use bruit::sim::{Coverage, HostId, Observer};
 use bruit::{Instant, NodeId};
+use bruit_lab::check::Coverage;
+use bruit_sim::{HostId, Observer};
 
 use super::{Interpreter, Printed, after, number};
 

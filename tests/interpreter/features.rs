@@ -1,10 +1,11 @@
 //! The commands of test scripts that concern the features of a cluster: keys, voters, programs and background traffic.
 
 use bruit::seal::Sealing;
-use bruit::sim::Build;
-use bruit::sim::check::Checks;
-use bruit::sim::swarm::{Chore, Load, Stage, numbered_keys, tagged_voters};
 use bruit::{ConfigError, Params, Span, Voters, ZoneLinks};
+use bruit_lab::check::Checks;
+use bruit_lab::swarm::{Chore, Load, Stage, tagged_voters};
+use bruit_sim::Build;
+use bruit_sim::numbered_keys;
 
 use super::{Interpreter, Printed, after, class_named, number, span};
 

@@ -38,11 +38,11 @@
 //! shared A KEY (the value of a key that all nodes may write)   keys A (the other keys that A holds)
 //! network (numbers of datagrams sent, lost and so on)   trace (a hash of all datagrams)
 //! sees A B,C (their states and generations)   is A ready|stranded|fenced
-//! raised GROUP.NAME [at A] [over N] (whether this count of `bruit::sim::Coverage` is above 0, or above N)
+//! raised GROUP.NAME [at A] [over N] (whether this count of `bruit_lab::check::Coverage` is above 0, or above N)
 //! disquiet (members that are seen in a wrong state, and missing rumors and keys)
 //! ```
 //! An address is written as ADDR or as the name of a host. Hosts get 10.0.0.1:4100 and so on, in the order in which
-//! scripts first name them. After each command the interpreter checks the rules of `bruit::sim::check`, which must
+//! scripts first name them. After each command the interpreter checks the rules of `bruit_lab::check`, which must
 //! always hold.
 
 mod facts;
@@ -53,16 +53,18 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bruit::sim::check::{Checks, disquiet};
-use bruit::sim::swarm::{JUNK_FROM, Stage, VOTER_TAG, junk, value_within};
-use bruit::sim::{Cable, Death, Fate, HostId, Latency, Link, Spec};
 use bruit::wire::Kind;
-use bruit::{Class, Config, DropReason, Limits, Mode, NodeId, Order, Params, Profile, Publication, Span, Topic};
-use bruit::{MergeRule, RumorStart, SharedOp, SharedWrite, Write};
+use bruit::{
+    Class, Config, DropReason, Limits, MergeRule, Mode, NodeId, Order, Params, Profile, Publication, RumorStart,
+    SharedOp, SharedWrite, Span, Topic, Write,
+};
+use bruit_lab::check::{Checks, disquiet};
+use bruit_lab::swarm::{JUNK_FROM, Stage, VOTER_TAG, junk, value_within};
+use bruit_sim::{Cable, Death, Fate, HostId, Latency, Link, Spec};
 
 use crate::common::clusters::all_agree;
 
-type World = bruit::sim::check::CheckedWorld;
+type World = bruit_lab::check::CheckedWorld;
 
 /// The lines that a command prints, or an error text if the command is invalid.
 type Printed = Result<Vec<String>, String>;
@@ -200,7 +202,7 @@ impl Interpreter {
                 let named = |name| Kind::ALL.iter().find(|kind| kind.name() == name).copied().ok_or("no such kind");
                 let kinds = rest.first().ok_or("which kinds?")?.split(',').map(named).collect::<Result<Vec<_>, _>>()?;
                 let from = self.host(rest, 1)?;
-                let held = move |p: &bruit::sim::Passing<'_>| p.from == from && kinds.iter().any(|kind| p.has(*kind));
+                let held = move |p: &bruit_sim::Passing<'_>| p.from == from && kinds.iter().any(|kind| p.has(*kind));
                 self.world().meddle(Some(Box::new(move |p| if held(p) { Fate::Hold } else { Fate::Pass })));
             }
             "release" => {

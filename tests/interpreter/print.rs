@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::Tally;
 use bruit::wire::{Kind, State};
 use bruit::{Capacity, Counters, DropReason, Event, Instant, MemberRef, Node, Notice, SharedValue, Span};
+use bruit_sim::Tally;
 
 pub fn time(at: Instant) -> String {
     span(at.since(Instant::ZERO))

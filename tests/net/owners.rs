@@ -2,9 +2,9 @@
 
 use bruit::net::{Handle, View, ViewMember};
 use bruit::owners::{Among, Owner, Shards};
-use bruit::sim::{Spec, World};
 use bruit::testing::{self, Network};
 use bruit::{Class, NodeId, Span, Write};
+use bruit_sim::{Spec, World};
 
 use crate::common::real::{keyed_builder, loopback};
 use crate::common::waiting::until;

@@ -6,9 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::{HostId, World};
-use bruit::{ConsensusGroup, Instant, NodeId, Span, Voters};
-use bruit::{Proposal, ProposalOutcome, ProposalRules, Proposals};
+use bruit::{ConsensusGroup, Instant, NodeId, Proposal, ProposalOutcome, ProposalRules, Proposals, Span, Voters};
+use bruit_sim::{HostId, World};
 
 /// The time for which a leader tries to commit a change.
 const COMMIT_WITHIN: Span = Span::secs(8);

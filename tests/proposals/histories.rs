@@ -5,8 +5,8 @@
 
 use core::time::Duration;
 
-use bruit::sim::{Death, HostId, Latency, Link, Spec, World};
 use bruit::{Config, Limits, NodeId, Params, Profile, ProposalRules, Span, Voters};
+use bruit_sim::{Death, HostId, Latency, Link, Spec, World};
 
 use super::group::{Group, Seen};
 use crate::common::params::params_with;

@@ -1,7 +1,7 @@
 //! Tests the rule by which a program refuses nodes.
 
-use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Class, Event, Notice, Params, Phase, Profile, SharedOp, SharedWrite, Span};
+use bruit_sim::{Death, HostId, Spec, World};
 
 use super::support::{events, failures, sum};
 use crate::common::clusters::{cluster, join_one, joined, run_until_all_see};

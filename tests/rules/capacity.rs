@@ -1,8 +1,8 @@
 //! Tests that a node whose member table is full refuses new members, and that its present members are not harmed (R28).
 
-use bruit::sim::{Death, Spec, World};
 use bruit::wire::State;
 use bruit::{Event, JoinRefusal, NodeId, Phase, Profile, Span};
+use bruit_sim::{Death, Spec, World};
 
 use crate::common::clusters::{cluster, join_one, joined, run_until_all_see, settled};
 use crate::common::params::params;
@@ -139,7 +139,7 @@ fn nodes_without_a_slot_leave_for_good_when_told() {
     }
 }
 
-fn run_until_dead_where_known(world: &mut World, host: bruit::sim::HostId) {
+fn run_until_dead_where_known(world: &mut World, host: bruit_sim::HostId) {
     let id = world.id(host);
     let dead = |w: &World| w.running().all(|(h, _)| w.sees(h, id).is_none_or(|s| s == State::Dead));
     assert!(world.run_until(Span::secs(10), dead).is_some(), "not known to be dead");
@@ -147,7 +147,7 @@ fn run_until_dead_where_known(world: &mut World, host: bruit::sim::HostId) {
 
 #[test]
 fn discarded_events_are_counted() {
-    let mut world = World::with_bounds(75, bruit::sim::Bounds { events: 4, ..bruit::sim::Bounds::default() });
+    let mut world = World::with_bounds(75, bruit_sim::Bounds { events: 4, ..bruit_sim::Bounds::default() });
     let hosts = cluster(&mut world, 8, &params(Profile::Lan, 16));
     world.crash(hosts[7], Death::Refusing);
     run_until_all_hold(&mut world, hosts[7], State::Dead, Span::secs(10));

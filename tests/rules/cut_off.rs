@@ -1,7 +1,7 @@
 //! Tests that the members on a small side of a partition know it about as soon as the others do.
 
-use bruit::sim::{Death, HostId, World};
 use bruit::{Notice, Profile, Refusal, Span, Voters};
+use bruit_sim::{Death, HostId, World};
 
 use crate::common::clusters::joined;
 use crate::common::params::params;

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Bounds, Death, Fate, HostId, Link, World};
 use bruit::wire::{Kind, State};
 use bruit::{Event, Notice, Profile, Span};
+use bruit_sim::{Bounds, Death, Fate, HostId, Link, World};
 
 use crate::common::clusters::{cluster, joined, run_until_all_see, settled};
 use crate::common::params::{params, tuned};
@@ -249,7 +249,7 @@ fn all_pairs_probe_each_other() {
         if p.has(Kind::Ping) {
             *seen.borrow_mut().entry((p.from, p.to)).or_default() += 1;
         }
-        bruit::sim::Fate::Pass
+        bruit_sim::Fate::Pass
     })));
     // In this time, each node goes through the list of all members about four times.
     let seconds = 4 * 8 * (n as u64 - 1);

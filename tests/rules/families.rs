@@ -2,9 +2,9 @@
 
 use core::net::{Ipv6Addr, SocketAddr};
 
-use bruit::sim::{Death, Fate, HostId, Spec, World};
 use bruit::wire::Section;
 use bruit::{Event, Profile, Span};
+use bruit_sim::{Death, Fate, HostId, Spec, World};
 
 use super::support::events;
 use crate::common::clusters::{join_one, name, run_until_all_see};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bruit::sim::{Bounds, Build, Death, HostId, Latency, Link, Observer, Passing, Spec, World};
 use bruit::wire::State;
 use bruit::{Class, Config, Counters, Event, FastSuspicion, Params, Profile, Publication, Span, Topic};
+use bruit_sim::{Bounds, Build, Death, HostId, Latency, Link, Observer, Passing, Spec, World};
 
 use super::support::{events, failures, run_until_all_hold};
 use crate::common::clusters::{cluster, join_one, joined, name, run_until_all_see, settled};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::{Bounds, HostId, Spec, World};
 use bruit::wire::State;
 use bruit::{Config, Limits, Profile, Span};
+use bruit_sim::{Bounds, HostId, Spec, World};
 
 use crate::common::clusters::{busy, cluster, form, name, run_until_all_see};
 use crate::common::large_cluster;

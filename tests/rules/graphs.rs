@@ -1,6 +1,6 @@
 //! All networks of five nodes whose links may work in one direction only.
 
-use bruit::sim::{HostId, Network};
+use bruit_sim::{HostId, Network};
 
 pub const NODES: usize = 5;
 const LINKS: usize = NODES * (NODES - 1);

@@ -1,7 +1,7 @@
 //! Tests that a node without peers has no health score. Only answered probes lower the score, so it would stay for ever.
 
-use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Profile, Span};
+use bruit_sim::{Death, HostId, Spec, World};
 
 use crate::common::clusters::{run_until_all_see, settled};
 use crate::common::params::params;

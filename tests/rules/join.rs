@@ -5,9 +5,9 @@ use std::cell::Cell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use bruit::sim::{Death, Fate, HostId, Link, Spec, World};
 use bruit::wire::Kind;
 use bruit::{BootId, Event, Input, Instant, Node, Phase, Profile, Span};
+use bruit_sim::{Death, Fate, HostId, Link, Spec, World};
 
 use crate::common::clusters::{join_one, joined, name, run_until_all_see, settled};
 use crate::common::params::{identity, params};

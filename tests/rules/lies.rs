@@ -3,9 +3,9 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{HostId, World};
 use bruit::wire::{Draft, Hello, Kind, Nature, Profile as WireProfile, RawHello, State, StateEntry, StateHead};
 use bruit::{Class, Incarnation, Instant, Name, Notice, PLAUSIBLE_LIVES, Profile, Span, Write};
+use bruit_sim::{HostId, World};
 use zerocopy::IntoBytes;
 
 use crate::common::clusters::{join_one, joined};

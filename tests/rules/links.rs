@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::{HostId, World};
 use bruit::{Profile, Span};
+use bruit_sim::{HostId, World};
 
 use crate::common::clusters::{run_until_all_see, settled};
 use crate::common::params::params;

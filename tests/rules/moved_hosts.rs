@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Notice, Profile, Span};
+use bruit_sim::{Death, HostId, Spec, World};
 
 use super::reused_addresses::assert_only_each_other;
 use super::support::{conflicts, named_cluster};

@@ -6,8 +6,8 @@
 //! of them. If all nodes can probe each other, no member may be declared dead. If some cannot, members may be suspected
 //! and declared dead. The test then only demands that all nodes see each other once the links are restored.
 
-use bruit::sim::{Build, HostId, World};
 use bruit::{Config, Event, Profile, Span};
+use bruit_sim::{Build, HostId, World};
 
 use crate::common::clusters::{in_zone, run_until_all_see, settled, start_all};
 use crate::common::params::{params_with, small_limits};

@@ -2,9 +2,9 @@
 //! names and tags of a new member do not fit, the new member is refused. In both cases no live member may be declared
 //! dead or stay suspected for ever (R28).
 
-use bruit::sim::{Death, HostId, Spec, World};
 use bruit::wire::State;
 use bruit::{Capacity, Config, Event, Limits, Node, Params, Phase, Profile, Span};
+use bruit_sim::{Death, HostId, Spec, World};
 
 use crate::common::clusters::{joined, run_until_all_see, settled};
 use crate::common::params::params_with;

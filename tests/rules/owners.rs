@@ -1,9 +1,9 @@
 //! Tests the owners of keys and the table of shards.
 
 use bruit::owners::{Among, Candidate, Owner, Shards, choose};
-use bruit::sim::{Death, HostId, Spec, World};
 use bruit::wire::State;
 use bruit::{Class, NodeId, Profile, Rng, Span, Write};
+use bruit_sim::{Death, HostId, Spec, World};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::common::clusters::run_until_all_see;

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bruit::sim::{Death, HostId, Link, Spec, World};
 use bruit::wire::State;
 use bruit::{BootId, Class, Event, Incarnation, NodeId, Phase, Profile, Publication, Refusal, Span, Topic};
+use bruit_sim::{Death, HostId, Link, Spec, World};
 
 use crate::common::clusters::{all_agree, cluster, joined, run_until_all_see, settled};
 use crate::common::params::{params, tuned};

@@ -1,7 +1,7 @@
 //! Tests that a process which wakes up yields to the one that has taken its name meanwhile.
 
-use bruit::sim::{HostId, World};
 use bruit::{Class, Event, Handover, Notice, Phase, Profile, SharedOp, SharedWrite, Span};
+use bruit_sim::{HostId, World};
 
 use super::support::{boot, own_incarnation};
 use crate::common::clusters::{join_one, name, settled};

@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{Build, Death, Fate, HostId, Link, Spec, World};
 use bruit::wire::Kind;
 use bruit::{Class, Config, Handover, Limits, Node, Notice, Phase, Profile, Refusal, SharedOp, SharedWrite, Span};
+use bruit_sim::{Build, Death, Fate, HostId, Link, Spec, World};
 
 use crate::common::clusters::{join_all, name, run_until_ready, start_all};
 use crate::common::params::{params_with, sealed_if, smallest_budget};

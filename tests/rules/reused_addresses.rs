@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Class, Event, Profile, Publication, Span, Topic};
+use bruit_sim::{Death, HostId, Spec, World};
 
 use super::support::{boot, conflicts, events, named_cluster};
 use crate::common::clusters::run_until_all_see;

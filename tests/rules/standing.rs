@@ -1,7 +1,7 @@
 //! Tests how soon the nodes on the smaller side of a partition know that they are in the minority.
 
-use bruit::sim::{Death, HostId, World};
 use bruit::{Profile, Span, Standing, Voters};
+use bruit_sim::{Death, HostId, World};
 
 use crate::common::clusters::settled;
 use crate::common::params::params;

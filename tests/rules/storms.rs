@@ -3,8 +3,8 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{Bounds, Latency, Link, Spec, World};
 use bruit::{Profile, Span};
+use bruit_sim::{Bounds, Latency, Link, Spec, World};
 
 use crate::common::clusters::{cluster, join_one, name, run_until_all_see};
 use crate::common::params::params;

@@ -1,8 +1,8 @@
 //! Functions that several tests use: they count events on all nodes, and forge datagrams.
 
-use bruit::sim::{Build, HostId, Spec, World};
 use bruit::wire::{Binding, Claim, Header, Kind, MIN_MAX_DATAGRAM, Profile as WireProfile, RawClaim, State, Writer};
 use bruit::{BootId, ClusterKey, Counters, Event, Incarnation, NodeId, Profile, Span};
+use bruit_sim::{Build, HostId, Spec, World};
 
 use crate::common::clusters::start_all;
 use crate::common::params::{params, sealed_if};

@@ -1,9 +1,9 @@
 //! Tests machines that are suspended and resume an hour later. The clock has advanced by an hour then, so all timers of
 //! a node fire at once. The node must not conclude from this that other members are dead.
 
-use bruit::sim::World;
 use bruit::wire::State;
 use bruit::{Class, Profile, Span, Write};
+use bruit_sim::World;
 
 use crate::common::clusters::{join_one, joined, run_until_all_see, settled};
 use crate::common::params::params;

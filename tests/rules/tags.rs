@@ -1,8 +1,8 @@
 //! Tests how the tags of a running node change.
 
-use bruit::sim::{Fate, HostId, Passing, World};
 use bruit::wire::Kind;
 use bruit::{Class, Config, Event, Limits, Profile, Span, TagsError, Write};
+use bruit_sim::{Fate, HostId, Passing, World};
 
 use super::support::{events, failures, own_incarnation};
 use crate::common::clusters::{join_one, joined};

@@ -1,7 +1,7 @@
 //! Tests members that have a quota of processor time and use it up, so that each runs only for a part of every 100 ms.
 
-use bruit::sim::{Death, HostId, World};
 use bruit::{Profile, Span};
+use bruit_sim::{Death, HostId, World};
 
 use crate::common::clusters::joined;
 use crate::common::params::params;

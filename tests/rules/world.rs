@@ -1,9 +1,9 @@
 //! Tests the simulated network that other tests use. If it did not lose the datagrams that it should lose, the other
 //! tests would prove nothing.
 
-use bruit::sim::{Bounds, Cable, Death, Fate, HostId, Latency, Link, Observer, Spec, World};
 use bruit::wire::{Kind, State};
 use bruit::{Profile, Span};
+use bruit_sim::{Bounds, Cable, Death, Fate, HostId, Latency, Link, Observer, Spec, World};
 
 use crate::common::clusters::{cluster, joined, numbered};
 use crate::common::params::params;
@@ -85,11 +85,11 @@ fn blocked_process_keeps_running_timers() {
 #[test]
 fn in_flight_limit_drops_datagrams() {
     let mut world = World::with_bounds(1, Bounds { in_flight: 2, ..Bounds::default() });
-    let spec = bruit::sim::Spec::new("a", params(Profile::Local, 32));
+    let spec = bruit_sim::Spec::new("a", params(Profile::Local, 32));
     let first = world.start(&spec, &[]).expect("a good spec");
     let seed = world.addr(first);
     for i in 0..20 {
-        let spec = bruit::sim::Spec { name: format!("b{i}"), ..spec.clone() };
+        let spec = bruit_sim::Spec { name: format!("b{i}"), ..spec.clone() };
         world.start(&spec, &[seed]).expect("a good spec");
     }
     world.run_for(Span::secs(2));
@@ -209,7 +209,7 @@ fn observers_see_everything() {
         fn received(&mut self, _: bruit::Instant, _: HostId, _: std::net::SocketAddr, _: &[u8]) {
             self.received += 1;
         }
-        fn sent(&mut self, _: &bruit::sim::Passing<'_>) {
+        fn sent(&mut self, _: &bruit_sim::Passing<'_>) {
             self.sent += 1;
         }
         fn event(&mut self, _: bruit::Instant, _: HostId, _: &bruit::Event) {

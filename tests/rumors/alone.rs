@@ -1,7 +1,7 @@
 //! Tests a node that publishes while no other member can hear it.
 
-use bruit::sim::{Death, Spec};
 use bruit::{Class, Config, Limits, Order, Span};
+use bruit_sim::{Death, Spec};
 
 use super::support::{publish, subscribers_with};
 use crate::common::params::params_with;

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use bruit::extensions::ExtensionKind;
-use bruit::sim::{Death, Fate, HostId, Passing, Spec};
 use bruit::wire::Section;
 use bruit::{Class, Config, Limits, Order, RumorStart, Span};
+use bruit_sim::{Death, Fate, HostId, Passing, Spec};
 
 use super::support::{Cluster, publish, subscribers_with};
 use crate::common::params::params_with;

@@ -1,8 +1,8 @@
 //! Tests that members fetch the rumors that they have missed in a short cut while others keep publishing.
 
-use bruit::sim::{Bounds, Death, Fate, HostId, Spec};
 use bruit::wire::Kind;
 use bruit::{Class, Order, Profile, RumorId, Span};
+use bruit_sim::{Bounds, Death, Fate, HostId, Spec};
 
 use super::support::{Cluster, publish};
 use crate::common::clusters::{formed, in_zone, short_link};

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use bruit::sim::{Bounds, Build, Death, HostId, Spec, World};
 use bruit::{Class, Config, Notice, Order, Span};
+use bruit_sim::{Bounds, Build, Death, HostId, Spec, World};
 
 use super::publishers::{outcome, run_job, three_of};
 use super::support::{Cluster, Receipts, publish, subscribers};

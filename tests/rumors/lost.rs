@@ -1,8 +1,8 @@
 //! Tests rumors that no member stores any more. A member that missed them must report exactly their sequence numbers as
 //! lost.
 
-use bruit::sim::{Latency, Link, Spec};
 use bruit::{Class, Config, Limits, Order, Publication, Span, Topic};
+use bruit_sim::{Latency, Link, Spec};
 
 use super::support::{TOPIC, publish, subscribers, subscribers_with};
 use crate::common::params::params_with;

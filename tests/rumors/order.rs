@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use bruit::sim::{Latency, Link};
 use bruit::{BootId, Class, Config, Event, Identity, Instant, Limits, Node, Order, Publication, RumorId, Span, Topic};
+use bruit_sim::{Latency, Link};
 
 use super::support::{Cluster, TOPIC, publish, subscribers_with};
 use crate::common::params::params_with;

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use bruit::sim::{Bounds, HostId, Spec};
 use bruit::{Class, Config, Event, Limits, Order, Phase, Span};
+use bruit_sim::{Bounds, HostId, Spec};
 
 use super::support::{Cluster, publish, subscribers_with};
 use crate::common::clusters::{formed, numbered, short_link};

@@ -1,7 +1,7 @@
 //! Tests which rumors a node refuses to publish, and which reasons it gives.
 
-use bruit::sim::{Bounds, Spec, World};
 use bruit::{Class, Config, Limits, Order, Profile, Publication, Refusal, Span, Topic};
+use bruit_sim::{Bounds, Spec, World};
 
 use super::support::{TOPIC, publish, subscribers, subscribers_with};
 use crate::common::params::{params, params_with};

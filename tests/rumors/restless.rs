@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Bounds, Death, HostId, Observer, World};
 use bruit::{Class, Config, Event, Instant, Limits, Order, Phase, Publication, Rng, RumorId, Span, Topic};
+use bruit_sim::{Bounds, Death, HostId, Observer, World};
 
 use crate::common::clusters::{numbered, short_link};
 use crate::common::params::params_with;

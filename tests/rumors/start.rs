@@ -1,7 +1,7 @@
 //! Tests which rumor of each publisher is the first that a new member delivers.
 
-use bruit::sim::Spec;
 use bruit::{Class, Config, Order, Phase, RumorStart, Span};
+use bruit_sim::Spec;
 
 use super::support::{Cluster, publish, subscribers};
 use crate::common::params::params_with;

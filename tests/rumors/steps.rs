@@ -1,8 +1,8 @@
 //! Tests that long work on a full store of rumors is done in steps, and is finished.
 
-use bruit::sim::{Death, Fate, HostId};
 use bruit::wire::Section;
 use bruit::{Class, Config, Limits, Order, Span};
+use bruit_sim::{Death, Fate, HostId};
 
 use super::support::{Cluster, publish, subscribers_with};
 

@@ -1,8 +1,8 @@
 //! Lets all members publish at the same time. Each member keeps to its limits for sent traffic, and both rumors and
 //! membership updates still spread (R21, R25, M6).
 
-use bruit::sim::{Death, Spec};
 use bruit::{Class, Config, Limits, Order, Span};
+use bruit_sim::{Death, Spec};
 
 use super::support::{Cluster, publish, subscribers_with};
 
@@ -23,7 +23,7 @@ fn slow() -> Config {
     }
 }
 
-fn storm(world: &mut Cluster, hosts: &[bruit::sim::HostId]) {
+fn storm(world: &mut Cluster, hosts: &[bruit_sim::HostId]) {
     for host in hosts {
         for _ in 0..EACH {
             publish(world, *host, Class::Urgent);

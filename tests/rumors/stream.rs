@@ -1,9 +1,9 @@
 //! Tests a steady stream of rumors. Its payloads spread along a tree of members, which is repaired when members die
 //! and when datagrams are lost.
 
-use bruit::sim::experiment::{rumors, stream};
-use bruit::sim::{Death, Latency};
 use bruit::{Class, Config, Profile, Span};
+use bruit_sim::experiment::{rumors, stream};
+use bruit_sim::{Death, Latency};
 
 use super::support::{publish, subscribers, times};
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{Bounds, HostId, Observer, Passing, World};
 use bruit::wire::Section;
 use bruit::{Class, Config, Event, Instant, Limits, Order, Publication, RumorId, Topic};
+use bruit_sim::{Bounds, HostId, Observer, Passing, World};
 
 use crate::common::clusters::{formed, numbered, short_link};
 use crate::common::params::params_with;

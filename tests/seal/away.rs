@@ -1,8 +1,8 @@
 //! Members that are cut off or paused while the others change their keys.
 
 use bruit::seal::Sealing;
-use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Notice, Span};
+use bruit_sim::{Death, HostId, Spec, World};
 
 use super::{key, params, sealing};
 use crate::common::clusters::{in_zone, join_all};

@@ -16,8 +16,8 @@ use std::rc::Rc;
 use std::sync::LazyLock;
 
 use bruit::seal::{Cipher, Key, Keyring, Sealing};
-use bruit::sim::{Fate, World};
 use bruit::{Config, Limits, Params};
+use bruit_sim::{Fate, World};
 
 use crate::common::params::params_with;
 

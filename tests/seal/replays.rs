@@ -4,9 +4,9 @@ use core::net::SocketAddr;
 use std::sync::Arc;
 
 use bruit::seal::SealDrop;
-use bruit::sim::{Death, Fate, HostId, Spec, World};
 use bruit::wire::Datagram;
 use bruit::{Event, Instant, Node, Phase, Span};
+use bruit_sim::{Death, Fate, HostId, Spec, World};
 
 use super::{Recorded, params, record_all, sealing};
 use crate::common::pair::{Pair, addr};

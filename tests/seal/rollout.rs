@@ -1,8 +1,8 @@
 //! Clusters that begin to seal, change their keys and ciphers, and stop while they run, and nodes that have missed this.
 
 use bruit::seal::{Key, Sealing};
-use bruit::sim::{Death, HostId, Spec, World};
 use bruit::{Class, Event, Notice, Params, Phase, Publication, Span, Topic};
+use bruit_sim::{Death, HostId, Spec, World};
 
 use super::{key, params, plain_params, sealing};
 use crate::common::clusters::run_until_all_see;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::{HostId, Latency, Link, Spec, World};
 use bruit::{Config, Event, JoinRefusal, Limits, Phase, Span};
+use bruit_sim::{HostId, Latency, Link, Spec, World};
 
 use crate::common::clusters::join_all;
 use crate::common::params::params_with;

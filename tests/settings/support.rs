@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Bounds, HostId, Latency, Link, Spec, World};
 use bruit::wire::{Kind, State};
 use bruit::{
     Class, Config, Event, Instant, JoinRefusal, Limits, NodeId, Notice, Order, Params, Phase, Publication, Span, Topic,
     Write,
 };
+use bruit_sim::{Bounds, HostId, Latency, Link, Spec, World};
 
 use crate::common::params::params_with;
 

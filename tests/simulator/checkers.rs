@@ -4,11 +4,11 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use bruit::sim::check::{Check, Checks, Quiet, disquiet};
-use bruit::sim::swarm::numbered_keys;
-use bruit::sim::{Bounds, Death, Fate, HostId, Observer, Passing, Spec, World};
 use bruit::wire::{Kind, State};
 use bruit::{BootId, Class, Event, Incarnation, Order, Publication, Span, Topic};
+use bruit_lab::check::{Check, Checks, Quiet, disquiet};
+use bruit_sim::numbered_keys;
+use bruit_sim::{Bounds, Death, Fate, HostId, Observer, Passing, Spec, World};
 
 use super::two::{Two, params};
 

@@ -1,8 +1,8 @@
 //! Tests that an idle node does the same amount of work in a small and in a large cluster. The test counts inputs and
 //! datagrams, because measured times would depend on the caches of the machine.
 
-use bruit::sim::experiment::Base;
 use bruit::{Profile, Span};
+use bruit_sim::experiment::Base;
 
 use crate::common::clusters::form;
 use crate::common::large_cluster;

@@ -5,8 +5,8 @@
 //! Optimized builds simulate the paper's 1,000 sites. Debug builds simulate fewer, and check only that a higher k
 //! leaves less residue and causes more traffic.
 
-use bruit::sim::experiment::mongering::{self, Report, Rule, Setup};
-use bruit::sim::experiment::{Distribution, Engine, Runs};
+use bruit_sim::experiment::mongering::{self, Report, Rule, Setup};
+use bruit_sim::experiment::{Distribution, Engine, Runs};
 
 const SEED: u64 = 1987;
 

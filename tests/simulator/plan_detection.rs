@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
-use bruit::plan::cost::{self, Rates};
-use bruit::plan::{Demand, Detect, Detection, Fixed, Ground, Milestone, Mode, Model, Scenario, Watch, solve};
-use bruit::sim::experiment::Base;
-use bruit::sim::{Death, HostId, Link, World};
-use bruit::wire::State;
-use bruit::wire::{Kind, OVERHEAD_INTRO, RawHello, SECTION_HEADER};
+use bruit::wire::{Kind, OVERHEAD_INTRO, RawHello, SECTION_HEADER, State};
 use bruit::{Config, Counters, Limits, Profile, Span};
+use bruit_sim::experiment::Base;
+use bruit_sim::plan::cost::{self, Rates};
+use bruit_sim::plan::{Demand, Detect, Detection, Fixed, Ground, Milestone, Mode, Model, Scenario, Watch, solve};
+use bruit_sim::{Death, HostId, Link, World};
 
 use crate::common::clusters::{form, join_all, numbered};
 use crate::common::params::params_with;

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use bruit::sim::check::{Checks, Promise};
-use bruit::sim::swarm::{Chore, Load, Stage};
-use bruit::sim::{Death, Fate, HostId, Observer, Passing, Spec};
 use bruit::wire::Kind;
 use bruit::{Class, Config, Event, Limits, Order, Params, SharedOp, SharedWrite, Span, Voters};
+use bruit_lab::check::{Checks, Promise};
+use bruit_lab::swarm::{Chore, Load, Stage};
+use bruit_sim::{Death, Fate, HostId, Observer, Passing, Spec};
 
 /// The rate of a clock that nearly stands still.
 const STANDING: i32 = -990_000;

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bruit::sim::{Bounds, Build, Death, Fate, HostId, Link, Spec, World};
 use bruit::{
     Config, Limits, Params, Profile, QUESTION_PAYLOAD_MAX, Question, QuestionError, QuestionEvent, QuestionId,
     QuestionLimits, Span, Unanswered,
 };
+use bruit_sim::{Bounds, Build, Death, Fate, HostId, Link, Spec, World};
 
 use crate::common::clusters::{form, numbered};
 use crate::common::large_cluster;

@@ -1,9 +1,9 @@
 //! Tests that the checks detect each kind of wrong replicated state. The nodes are correct, so the tests report other
 //! writes to the checks than those that the nodes have made.
 
-use bruit::sim::check::{Check, Checks};
-use bruit::sim::{Bounds, Death, HostId, Observer, Spec, World, Written};
 use bruit::{Class, Config, Instant, Limits, MergeRule, Node, Profile, SharedOp, SharedWrite, Span, Write};
+use bruit_lab::check::{Check, Checks};
+use bruit_sim::{Bounds, Death, HostId, Observer, Spec, World, Written};
 
 use super::two::Two;
 use crate::common::clusters::form;

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Death, HostId, Latency, Link, Observer, Passing, World};
 use bruit::wire::Kind;
 use bruit::{Config, Event, Instant, Limits, NodeId, Span};
+use bruit_sim::{Death, HostId, Latency, Link, Observer, Passing, World};
 
 use crate::common::clusters::{busy, form, numbered};
 use crate::common::large_cluster;

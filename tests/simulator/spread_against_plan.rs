@@ -5,11 +5,11 @@
 //! Means must agree within 0.1 rounds and four standard errors, and 99th percentiles within one round and their
 //! sampling error. Debug builds check only a few combinations.
 
-use bruit::plan::{EventTime, GOALS, Mode, Rounds};
-use bruit::sim::Latency;
-use bruit::sim::experiment::spread::{self, Setup};
-use bruit::sim::experiment::{Runs, Timing};
 use bruit::{Profile, Span};
+use bruit_sim::Latency;
+use bruit_sim::experiment::spread::{self, Setup};
+use bruit_sim::experiment::{Runs, Timing};
+use bruit_sim::plan::{EventTime, GOALS, Mode, Rounds};
 
 use crate::common::large_cluster;
 

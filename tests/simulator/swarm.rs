@@ -1,8 +1,8 @@
 //! Tests of the forged datagrams in random histories.
 
-use bruit::sim::swarm::{JUNK_FROM, junk};
-use bruit::sim::{Spec, World};
 use bruit::{Config, DropReason, Params, Profile, Span};
+use bruit_lab::swarm::{JUNK_FROM, junk};
+use bruit_sim::{Spec, World};
 
 #[test]
 fn junk_is_dropped_for_its_reason() {

@@ -1,8 +1,8 @@
 //! A cluster of two members, to which the tests of the checks add an error.
 
-use bruit::sim::check::Checks;
-use bruit::sim::{Bounds, HostId, Spec, World};
 use bruit::{Config, Node, Params, Profile, Span};
+use bruit_lab::check::Checks;
+use bruit_sim::{Bounds, HostId, Spec, World};
 
 use crate::common::clusters::form;
 

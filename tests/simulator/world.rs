@@ -1,8 +1,9 @@
 //! Tests of the functions by which tests and experiments influence a simulated cluster, and count what happened in it.
 
-use bruit::sim::{Bounds, Coverage, Death, HostId, Latency, Spec, World};
 use bruit::wire::Kind;
 use bruit::{Config, Instant, Limits, Params, Profile, Span};
+use bruit_lab::check::Coverage;
+use bruit_sim::{Bounds, Death, HostId, Latency, Spec, World};
 
 use crate::common::clusters::{form, numbered};
 use crate::common::params::params_with;

@@ -3,9 +3,9 @@
 
 use std::collections::HashMap;
 
-use bruit::sim::HostId;
 use bruit::wire::LogDigest;
 use bruit::{Config, NodeId, Span};
+use bruit_sim::HostId;
 
 use super::support::{Cluster, converged, held, named_replicas, own, write};
 

@@ -1,8 +1,8 @@
 //! Tests large amounts of replicated state. Nodes send them as fast as the receivers accept them, and urgent writes do
 //! not have to wait.
 
-use bruit::sim::{Bounds, HostId, Latency};
 use bruit::{Class, Config, Instant, Limits, Span, Write};
+use bruit_sim::{Bounds, HostId, Latency};
 
 use super::support::{Cluster, converged, own, value_at, write};
 use crate::common::clusters::{formed, numbered, short_link};

@@ -1,9 +1,9 @@
 //! Tests that members repair their keys and their member tables while these keep changing. Several members lack the same
 //! data, so each of them often hears a fingerprint that equals its own.
 
-use bruit::sim::{Bounds, Fate, HostId};
 use bruit::wire::Section;
 use bruit::{Config, Profile, Span};
+use bruit_sim::{Bounds, Fate, HostId};
 
 use super::support::{Cluster, own, replicas, value_at, write};
 use crate::common::clusters::{formed, in_zone, short_link};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::sim::{Bounds, Death, HostId, Link, Spec};
 use bruit::{Config, Limits, MergeRule, Notice, Params, Profile, SharedOp, SharedWrite, Span};
+use bruit_sim::{Bounds, Death, HostId, Link, Spec};
 
 use super::folds::{add, add_and_restart, checkpoints, heal};
 use super::shared::{all_see, op, seen, set, with};

@@ -1,7 +1,7 @@
 //! Tests keys with the rule `latest` after a write by a wrong wall clock.
 
-use bruit::sim::{Death, HostId};
 use bruit::{Class, Config, MergeRule, SharedOp, SharedValue, SharedWrite, Span};
+use bruit_sim::{Death, HostId};
 
 use super::support::{Cluster, replicas};
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::{Death, HostId};
 use bruit::{Class, Config, MergeRule, Phase, Rng, SharedOp, SharedValue, SharedWrite, Span};
+use bruit_sim::{Death, HostId};
 
 use super::support::{Cluster, converged, replicas};
 

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use bruit::sim::{Death, HostId, Spec};
 use bruit::{Config, Instant, KEY_MAX, Limits, Refusal, Span, Write};
+use bruit_sim::{Death, HostId, Spec};
 
 use super::support::{Cluster, converged, durable, held, own, removed, replicas, value_at, write};
 use crate::common::clusters::{busy, formed, short_link};

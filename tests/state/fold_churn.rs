@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::sim::{Bounds, Build, Death, HostId, Spec};
 use bruit::{Config, Limits, Params, Profile, SharedOp, Span};
+use bruit_sim::{Bounds, Build, Death, HostId, Spec};
 
 use super::folds::{KEYS, RETENTION, add, checkpoints, dropped, heal, small, small_stores};
 use super::shared::{all_see, op, seen};

@@ -1,11 +1,12 @@
 //! Tests processes that end during a fold, while chosen datagrams are lost.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bruit::Span;
-use bruit::sim::{Death, Fate, HostId, Passing};
 use bruit::wire::{Kind, Section};
+use bruit_sim::{Death, Fate, HostId, Passing};
 
 use super::folds::{add, add_and_restart, checkpoints, dropped, heal, restart, small_stores};
 use super::shared::{all_see, seen};

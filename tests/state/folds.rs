@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bruit::sim::{Bounds, Death, HostId, Latency, Link, Spec};
 use bruit::wire::State;
 use bruit::{Config, Limits, MergeRule, Notice, Params, Phase, Profile, Refusal, SharedOp, Span, Voters};
+use bruit_sim::{Bounds, Death, HostId, Latency, Link, Spec};
 
 use super::shared::{all_see, op, seen, set, with};
 use super::support::{Cluster, converged};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::sim::{Bounds, HostId, Link, Spec};
 use bruit::{Class, Config, Limits, Refusal, SharedOp, SharedWrite, Span};
+use bruit_sim::{Bounds, HostId, Link, Spec};
 
 use super::support::{Cluster, converged, durable, held, own, removed, replicas, value_at, write};
 use crate::common::clusters::{formed, numbered};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use bruit::sim::{Bounds, Death, HostId, Spec};
 use bruit::wire::State;
 use bruit::{Class, Config, Limits, MergeRule, Params, Phase, SharedOp, SharedValue, SharedWrite, Span, Voters};
+use bruit_sim::{Bounds, Death, HostId, Spec};
 
 use super::shared::seen;
 use super::support::{Cluster, converged, durable, replicas, value_at, write};

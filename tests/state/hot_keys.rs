@@ -1,7 +1,7 @@
 //! Tests keys that are overwritten faster than a request for them can travel.
 
-use bruit::sim::{Death, HostId, Latency, Link};
 use bruit::{Config, SharedOp, SharedValue, Span};
+use bruit_sim::{Death, HostId, Latency, Link};
 
 use super::shared::op;
 use super::support::{Cluster, replicas};

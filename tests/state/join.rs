@@ -1,7 +1,7 @@
 //! Tests that a joining node receives the replicated state before other members see the node.
 
-use bruit::sim::Spec;
 use bruit::{Config, Profile, Span};
+use bruit_sim::Spec;
 
 use super::support::{converged, own, replicas, write};
 use crate::common::params::params;

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use bruit::sim::Death;
 use bruit::{Config, Span, Write};
+use bruit_sim::Death;
 
 use super::support::{Cluster, converged, durable, held, own, removed, replicas, value_at, write};
 

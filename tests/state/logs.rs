@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::sim::Spec;
 use bruit::{Config, Limits, Span};
+use bruit_sim::Spec;
 
 use super::support::{durable, own, removed, replicas, value_at, write};
 use crate::common::params::params_with;

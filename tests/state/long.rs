@@ -1,7 +1,7 @@
 //! Tests values that are too long for one datagram. They travel in pieces.
 
-use bruit::sim::{Bounds, Death, Fate, HostId, Spec};
 use bruit::{Class, Config, Limits, Profile, Publication, SharedOp, SharedValue, SharedWrite, Span, Topic, Write};
+use bruit_sim::{Bounds, Death, Fate, HostId, Spec};
 
 use crate::common::clusters::{formed, numbered, short_link};
 use crate::common::params::params_with;

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{HostId, Latency, Link};
 use bruit::{Class, Config, MergeRule, Rng, SharedOp, SharedValue, SharedWrite, Span};
+use bruit_sim::{HostId, Latency, Link};
 
 use super::support::{Cluster, converged, replicas};
 

@@ -2,10 +2,10 @@
 //! changes, pull them, or do both. The tests check what each mode sends without a request, and that nodes with
 //! different modes converge.
 
-use bruit::sim::check::disquiet;
-use bruit::sim::{HostId, Observer, Passing, Spec, World};
 use bruit::wire::Section;
 use bruit::{Class, Config, Limits, Mode, Profile, Span, Write};
+use bruit_lab::check::disquiet;
+use bruit_sim::{HostId, Observer, Passing, Spec, World};
 
 use super::support::{durable, own, removed};
 use crate::common::clusters::{busy, formed, short_link};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::sim::{Bounds, Death, HostId};
 use bruit::{Config, Limits, Profile, Refusal, SharedOp, SharedWrite, Span};
+use bruit_sim::{Bounds, Death, HostId};
 
 use super::folds::add_and_restart;
 use super::shared::{all_see, op, seen, set};

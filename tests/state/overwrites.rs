@@ -1,7 +1,7 @@
 //! Tests that an attribute has a value at all times while its owner overwrites it, and after the owner has failed.
 
-use bruit::sim::{Death, HostId, Latency, Link, Spec};
 use bruit::{Config, Instant, Limits, Span, Write};
+use bruit_sim::{Death, HostId, Latency, Link, Spec};
 
 use super::support::{Cluster, converged, durable, removed, replicas, value_at, write};
 use crate::common::clusters::{busy, formed, short_link};

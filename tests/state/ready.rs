@@ -1,7 +1,7 @@
 //! Tests that a member which restarts from its data folder is soon ready, whatever the others do.
 
-use bruit::sim::{Bounds, Death, HostId, Latency, Link, World};
 use bruit::{Config, Limits, Notice, Profile, Span};
+use bruit_sim::{Bounds, Death, HostId, Latency, Link, World};
 
 use super::shared::{seen, set};
 use super::support::{Cluster, Watch, own};

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use bruit::sim::{Fate, Link, Passing};
 use bruit::wire::Kind;
 use bruit::{Config, Span};
+use bruit_sim::{Fate, Link, Passing};
 
 use super::support::{Cluster, converged, held, own, replicas, write};
 

@@ -1,7 +1,7 @@
 //! Tests members that return after folds: they destroy nothing while they catch up, and report only real losses.
 
-use bruit::sim::{Bounds, Death, HostId, Spec, World};
 use bruit::{Config, Limits, Notice, Profile, SharedOp, Span};
+use bruit_sim::{Bounds, Death, HostId, Spec, World};
 
 use super::shared::{all_see, op, set};
 use super::support::{Cluster, Watch, converged};

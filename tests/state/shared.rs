@@ -2,8 +2,8 @@
 
 mod unheard;
 
-use bruit::sim::{Death, HostId};
 use bruit::{Class, Config, Event, MergeRule, Refusal, SharedOp, SharedValue, SharedWrite, Span};
+use bruit_sim::{Death, HostId};
 
 use super::support::{Cluster, converged, replicas};
 

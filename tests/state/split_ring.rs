@@ -2,9 +2,9 @@
 //!
 //! Each node at the border then gets equal fingerprints from one neighbour and different ones from the other, in turns.
 
-use bruit::sim::Fate;
 use bruit::wire::Kind;
 use bruit::{Config, Span};
+use bruit_sim::Fate;
 
 use super::support::{own, replicas, write};
 

@@ -1,7 +1,7 @@
 //! Tests that writes and removals of keys reach all members.
 
-use bruit::sim::HostId;
 use bruit::{Class, Config, Refusal, Span, Summary, Write};
+use bruit_sim::HostId;
 
 use super::support::{Cluster, converged, own, removed, replicas, value_at, write};
 

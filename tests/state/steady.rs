@@ -1,7 +1,7 @@
 //! Tests what must work while entries settle faster than a datagram travels, so that no two fingerprints are equal.
 
-use bruit::sim::{Bounds, HostId, Latency, Link};
 use bruit::{Config, Handover, Limits, Span, Write};
+use bruit_sim::{Bounds, HostId, Latency, Link};
 
 use super::shared::{seen, set};
 use super::support::{Cluster, own};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::sim::{Bounds, Build, Death, HostId, Spec, World};
 use bruit::{Instant, Notice, Params, Refusal, SharedOp, Span, Voters, ZoneLinks};
+use bruit_sim::{Bounds, Build, Death, HostId, Spec, World};
 
 use super::folds::{
     KEYS, RETENTION, add, add_and_restart, checkpoints, dropped, heal, restart, small, small_stores, with_spare_hosts,

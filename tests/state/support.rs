@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{HostId, Observer, Passing, Spec, World};
 use bruit::wire::Section;
 use bruit::{Class, Config, Event, Instant, Limits, NodeId, Refusal, StateRef, Write};
+use bruit_sim::{HostId, Observer, Passing, Spec, World};
 
 use crate::common::clusters::{busy, formed, short_link};
 use crate::common::params::params_with;

@@ -1,7 +1,7 @@
 //! Tests surveys. With a survey, a member asks all others whether they have received a certain write.
 
-use bruit::sim::{HostId, Spec};
 use bruit::{Config, Limits, Phase, Profile, Span, Write};
+use bruit_sim::{HostId, Spec};
 
 use super::support::{converged, own, removed, replicas, write};
 use crate::common::params::{params, params_with};

@@ -1,8 +1,8 @@
 //! Tests restarts with a wrong wall clock. The time for which a host was down is then unknown, and with it the time
 //! that its keys have left.
 
-use bruit::sim::{Bounds, Build, Death, HostId, Spec, World};
 use bruit::{Instant, Profile, Span, Write};
+use bruit_sim::{Bounds, Build, Death, HostId, Spec, World};
 
 use super::shared::{seen, set};
 use super::support::{Cluster, Watch, converged, durable, value_at};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use bruit::sim::check::Excuse;
+use bruit_lab::check::Excuse;
 
 use super::markdown::leads_somewhere;
 
@@ -12,7 +12,10 @@ fn each_excuse_names_a_section_of_the_manual() {
     let index = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/README.md");
     let is_missing = |excuse: &&Excuse| !excuse.page.contains('#') || !leads_somewhere(&index, excuse.page);
     let missing: Vec<&Excuse> = Excuse::ALL.iter().filter(is_missing).collect();
-    assert!(missing.is_empty(), "name the present section in src/sim/check/excuses.rs, or drop these: {missing:#?}");
+    assert!(
+        missing.is_empty(),
+        "name the present section in tools/lab/src/check/excuses.rs, or drop these: {missing:#?}"
+    );
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Checks the tables in `docs/planner.md`: computes them again, and compares them with the text.
 
-use bruit::plan::{Mode, Model, Rounds, Scenario};
+use bruit_sim::plan::{Mode, Model, Rounds, Scenario};
 
 const PAGE: &str = include_str!("../../docs/planner.md");
 

@@ -1,8 +1,8 @@
 //! Tests that nodes allocate no memory during random histories of faults and use. The test counts allocations only
 //! while a node handles a call, because the simulation around the nodes may allocate.
 
-use bruit::sim::check::Check;
-use bruit::sim::swarm::{History, Plan, Size, play};
+use bruit_lab::check::Check;
+use bruit_lab::swarm::{History, Plan, Size, play};
 
 use crate::common::allocations::tally;
 

@@ -17,10 +17,10 @@ use crate::bounded::MemberSlot;
 use crate::types::{Instant, NodeId, Span};
 
 /// One in this many nodes never shifts the time of its probes. Otherwise each shift would circle the ring for ever.
-pub(crate) const FIXED_PHASE_ONE_IN: u64 = 4;
+pub const FIXED_PHASE_ONE_IN: u64 = 4;
 /// A node aims to probe midway between two pings from its ring predecessor. The probe interval divided by this number
 /// is the tolerance, both for missing that midpoint and for the jitter of pings that count as regular.
-pub(crate) const TOLERANCE_PART: u32 = 5;
+pub const TOLERANCE_PART: u32 = 5;
 
 /// The last pings that a node has received from its predecessor.
 #[derive(Clone, Copy, Debug)]

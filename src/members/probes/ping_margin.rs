@@ -8,7 +8,7 @@
 use crate::types::{Instant, Span};
 
 /// A ping from the ring predecessor may always be late by the probe interval divided by this number.
-pub(crate) const MARGIN_MIN_PART: u32 = 200;
+pub const MARGIN_MIN_PART: u32 = 200;
 /// The tolerated lateness of the ring predecessor's pings is at most the probe interval divided by this number.
 const MARGIN_MAX_PART: u32 = 20;
 /// Within its bounds, the tolerated lateness of the ring predecessor's pings is this many times their jitter.

@@ -35,7 +35,7 @@ use crate::types::{Instant, Span};
 use crate::wire::State;
 
 /// If there is no special reason, a node probes a random member in one of this many intervals.
-pub(crate) const RANDOM_ONE_IN: u32 = 8;
+pub const RANDOM_ONE_IN: u32 = 8;
 /// In each probe interval, a node probes as many random members as there are suspects, but at most this many.
 const RANDOM_MAX: u32 = 2;
 /// Replaces [`RANDOM_MAX`] in a mass failure, in which some dead members have no live neighbour. A mass failure is
@@ -217,7 +217,7 @@ impl Members {
     }
 
     /// Returns the members that this node probes regularly, such as its neighbours in the order of ids.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn watched<'a>(&'a self, cx: &'a Context) -> impl Iterator<Item = crate::types::NodeId> + 'a {
         let directions = if cx.params.ring_watch { &[Direction::Forward, Direction::Backward][..] } else { &[] };
         let slots = directions.iter().flat_map(move |&direction| {

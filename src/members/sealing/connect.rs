@@ -192,7 +192,7 @@ impl Members {
     }
 
     /// Seals with the key that the first event loop has adopted.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(crate) fn follow_key(&mut self, adopted: Option<KeyId>) {
         if let Some(sealer) = &mut self.sealer {
             sealer.follow_key(adopted);

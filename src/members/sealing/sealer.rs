@@ -63,7 +63,7 @@ impl Sealer {
     }
 
     /// Seals with the key that the first event loop has adopted.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(super) const fn follow_key(&mut self, adopted: Option<KeyId>) {
         self.choice.follow(adopted);
     }

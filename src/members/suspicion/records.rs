@@ -226,7 +226,7 @@ impl Suspicions {
     }
 
     /// Checks that each record is either free or in use.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self) {
         let next = |record: &u32| Some(self.records[*record as usize].slot.number()).filter(|next| *next != NONE);
         let free = core::iter::successors(Some(self.free).filter(|first| *first != NONE), next);

@@ -20,10 +20,10 @@ use crate::wire::{Claim, State};
 
 /// From this cluster size on, declaring a member dead needs two live accusers, so that one member with a faulty network
 /// cannot declare others dead.
-pub(crate) const TWO_ACCUSERS_FROM: u32 = 4;
+pub const TWO_ACCUSERS_FROM: u32 = 4;
 /// After this many times the longest suspicion timeout, a single accuser is enough to declare a suspect dead. Without
 /// this rule, a node that is cut off from all others would suspect them for ever.
-pub(crate) const ONE_ACCUSER_AFTER: u32 = 3;
+pub const ONE_ACCUSER_AFTER: u32 = 3;
 /// A probe that asks helpers only once fails after this many ack timeouts: first ping, helpers, and last ping.
 const LAST_PROBE_TIMEOUTS: u32 = 3;
 

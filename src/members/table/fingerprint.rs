@@ -134,7 +134,7 @@ impl Fingerprint {
     }
 
     /// Checks the sums against the members that they include.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self, members: impl Iterator<Item = (NodeId, Incarnation, Inclusion)>) {
         let (mut root, mut sums) = (0_u64, [0_u64; BUCKETS]);
         for (id, incarnation, inclusion) in members {

@@ -27,12 +27,12 @@ pub(crate) use ring::{Direction, Group, Groups, MemberRing, SITES};
 pub(crate) use roster::Roster;
 pub use tags::{TagKey, Tags, TagsError};
 pub(crate) use tags::{encode_tags, raw_tags};
-#[cfg(any(feature = "net", feature = "sim"))]
-pub(crate) use view::MemberEntry;
+#[cfg(feature = "net")]
+pub use view::MemberEntry;
 pub use view::MemberView;
 
 use core::net::SocketAddr;
-#[cfg(all(feature = "sim", debug_assertions))]
+#[cfg(all(feature = "sim-hooks", debug_assertions))]
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use crate::bounded::{Arena, Index, MemberSlot, NONE, boxed_slice};
@@ -87,7 +87,7 @@ pub struct Table {
     /// Names, zones and tags share one arena, since most are far shorter than their limit.
     texts: Arena<TEXT_PACE>,
     /// Counts the reads of members, for the tests of long calls.
-    #[cfg(all(feature = "sim", debug_assertions))]
+    #[cfg(all(feature = "sim-hooks", debug_assertions))]
     pub reads: AtomicU64,
 }
 
@@ -147,7 +147,7 @@ impl Table {
             family_heard_at: [Instant::ZERO; 2],
             end: 0,
             own_addr: None,
-            #[cfg(all(feature = "sim", debug_assertions))]
+            #[cfg(all(feature = "sim-hooks", debug_assertions))]
             reads: AtomicU64::new(0),
         }
     }
@@ -210,7 +210,7 @@ impl Table {
     /// Returns the member at a slot that is taken.
     #[must_use]
     pub fn get(&self, slot: MemberSlot) -> &Member {
-        #[cfg(all(feature = "sim", debug_assertions))]
+        #[cfg(all(feature = "sim-hooks", debug_assertions))]
         self.reads.store(self.reads.load(Relaxed) + 1, Relaxed);
         &self.members[slot.index()]
     }
@@ -454,7 +454,7 @@ impl Table {
 
     /// Checks that each slot is either free or holds a member that can be found, and that the texts of all members are
     /// counted.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self) {
         let next = |slot: &u32| Some(self.members[*slot as usize].texts_or_next_free).filter(|next| *next != NONE);
         let free = core::iter::successors(Some(self.free).filter(|first| *first != NONE), next);

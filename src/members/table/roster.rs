@@ -121,7 +121,7 @@ impl Roster {
     }
 
     /// Returns the slots of all members that are down. Their order has no meaning.
-    #[cfg(any(test, feature = "sim"))]
+    #[cfg(any(test, feature = "sim-hooks"))]
     #[must_use]
     pub fn down(&self) -> &[MemberSlot] {
         &self.listed[self.listed.len() - self.down_len as usize..]
@@ -389,7 +389,7 @@ impl Roster {
     }
 
     /// Checks that `index_of` agrees with `listed`, and that no member went down before its parent in the heap.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self, down_since: impl Fn(MemberSlot) -> Instant) {
         for slot in self.up().iter().chain(self.down()) {
             assert_eq!(self.listed[self.index_of[slot.index()] as usize], *slot);

@@ -93,14 +93,13 @@ impl<'a> MemberView<'a> {
 }
 
 /// An entry of the member table, for the copies that the event loop and the simulator keep.
-#[cfg(any(feature = "net", feature = "sim"))]
+#[cfg(feature = "net")]
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct MemberEntry<'a> {
+pub struct MemberEntry<'a> {
     /// The member, with the state that it has in the protocol even if it is unreachable.
     pub member: MemberView<'a>,
     /// The highest packet counter of the member.
     pub counter: u64,
     /// Whether the member is in a zone that cannot be reached.
-    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only handles need it"))]
     pub is_unreachable: bool,
 }

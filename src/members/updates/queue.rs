@@ -254,7 +254,7 @@ impl UpdateQueue {
     }
 
     /// Checks the lists and the counts of the queue.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self) {
         self.waiting.check_invariants();
     }

@@ -36,7 +36,7 @@ impl Zones {
     }
 
     /// Checks the counts of the zones.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(in crate::members) fn check_invariants(&self, table: &Table) {
         let mut unaccused = [0; ZONES_MAX];
         for slot in table.slots() {

@@ -96,7 +96,7 @@ impl FeedReader {
 }
 
 /// The calls of a reader that runs on the thread of the node, and so neither wakes it nor waits.
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-hooks")]
 impl FeedReader {
     pub(crate) fn ask_directly(&self) {
         self.requests.last.fetch_add(1, SeqCst);
@@ -308,7 +308,7 @@ impl FeedWriter {
     }
 }
 
-#[cfg(all(test, feature = "sim"))]
+#[cfg(all(test, feature = "sim-hooks"))]
 mod tests {
     use super::*;
     use crate::config::{Config, Identity, Params, Profile};

@@ -14,7 +14,7 @@ use crate::types::Instant;
 const FIRST_BATCH: usize = 4;
 
 /// Both ends of the way from a node to its views.
-pub(crate) struct Follower {
+pub struct Follower {
     reader: FeedReader,
     writer: FeedWriter,
     mirror: Mirror,
@@ -28,7 +28,8 @@ impl fmt::Debug for Follower {
 }
 
 impl Follower {
-    pub(crate) fn new(node: &Node) -> Self {
+    /// Starts with a view that has only the node itself.
+    pub fn new(node: &Node) -> Self {
         let (reader, writer) = feed(node.params().limits());
         reader.requests.want_all();
         reader.ask_directly();
@@ -39,12 +40,12 @@ impl Follower {
     }
 
     /// Notes a change of the member table.
-    pub(crate) fn note_member(&mut self, slot: u32, entry: Option<&MemberEntry<'_>>) {
+    pub fn note_member(&mut self, slot: u32, entry: Option<&MemberEntry<'_>>) {
         self.writer.note_member(slot, entry);
     }
 
     /// Brings the view up to date, after the node has handled an input.
-    pub(crate) fn follow(&mut self, now: Instant, node: &mut Node) {
+    pub fn follow(&mut self, now: Instant, node: &mut Node) {
         if self.mirror.deadline().is_some_and(|at| at <= now) {
             self.reader.ask_directly();
         }
@@ -61,7 +62,7 @@ impl Follower {
     }
 
     /// Returns the last view.
-    pub(crate) const fn view(&self) -> &View {
+    pub const fn view(&self) -> &View {
         &self.view
     }
 }

@@ -8,7 +8,7 @@
 
 mod attributes;
 pub(crate) mod early;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-hooks")]
 pub(crate) mod follower;
 #[cfg(feature = "serde")]
 pub(crate) mod json;
@@ -31,6 +31,6 @@ use crate::net::channels::view_feed::is_control;
 pub const DEPARTURE_KEY: &str = crate::owners::LEAVING;
 
 /// Whether bruit uses a key for itself. Views do not show such keys.
-pub(crate) fn is_reserved(key: &[u8]) -> bool {
+pub fn is_reserved(key: &[u8]) -> bool {
     key.starts_with(&[0]) || is_control(key)
 }

@@ -34,7 +34,7 @@ impl Node {
     }
 
     /// Returns this node as a voter, and its seating.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn seats(&self) -> Option<(crate::extensions::seating::Seat, &crate::extensions::seating::Seating)> {
         self.fences.as_ref().map(|fences| (fences.own_seat(), fences.seating()))
     }

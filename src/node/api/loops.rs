@@ -39,13 +39,13 @@ impl Node {
     }
 
     /// Returns the upper half of the packet counter.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn counter_high(&self) -> u32 {
         (self.cx.last_packet_counter() >> 32) as u32
     }
 
     /// Advances the packet counter, as if the node had sent so many datagrams.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn skip_packets(&mut self, count: u64) {
         self.cx.me.get_mut(&self.access).counter += count;
         if let Some(of_all_loops) = &self.cx.division.packet_counter {

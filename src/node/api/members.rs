@@ -1,6 +1,6 @@
 //! Reads the members and the zones, and removes lost zones.
 
-#[cfg(any(feature = "net", feature = "sim"))]
+#[cfg(feature = "net")]
 use crate::members::table::MemberEntry;
 use crate::members::{LOCAL_SLOT, MemberView, ZoneView};
 use crate::node::Node;
@@ -76,7 +76,7 @@ impl Node {
     }
 
     /// Like [`Node::poll_changed`], but returns the whole entry.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(crate) fn poll_changed_entry(&mut self) -> Option<(u32, Option<MemberEntry<'_>>)> {
         let slot = self.members.changed.pop()?;
         let members = &self.members;

@@ -8,7 +8,7 @@ mod keeping;
 mod labels;
 mod loops;
 mod members;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-hooks")]
 mod memory_errors;
 mod owners;
 mod profile;
@@ -20,7 +20,7 @@ mod state;
 mod stats;
 #[cfg(feature = "net")]
 mod views;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-hooks")]
 mod watchers;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-hooks")]
 mod work;

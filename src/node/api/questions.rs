@@ -53,7 +53,7 @@ impl Node {
     }
 
     /// Sets the number of questions on a topic that the program can handle at once.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(crate) fn set_questions_at_once(&mut self, now: Instant, topic: &str, at_once: u16) {
         self.set_now(now);
         self.questions.set_at_once(&mut self.cx, &self.members, Topic::new(topic), at_once);

@@ -12,7 +12,8 @@ const SLOTS_IN_STEP: u32 = 32;
 
 /// How far [`Node::remove_zone`] or [`Node::remove_missing`] has come.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Removal {
+#[allow(missing_docs, reason = "only `internals` exports it")]
+pub enum Removal {
     /// No member of the zone is up in the slots before `next`.
     Checking {
         next: u32,
@@ -25,6 +26,7 @@ pub(crate) enum Removal {
 }
 
 impl Removal {
+    /// The state before the first step.
     pub const NEW: Self = Self::Checking { next: 0, has_members: false };
 }
 

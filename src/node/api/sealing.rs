@@ -77,7 +77,7 @@ impl Node {
     }
 
     /// Makes an event loop that handles only rumors encrypt with the key to which the first event loop has switched.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(crate) fn follow_key(&mut self, adopted: Option<KeyId>) {
         self.members.follow_key(adopted);
     }

@@ -18,7 +18,7 @@ impl Node {
 
     /// Returns [`Node::state_root`], computed anew from all entries. Tests use it to check the fingerprint that the
     /// node maintains.
-    #[cfg(any(test, feature = "sim"))]
+    #[cfg(any(test, feature = "sim-hooks"))]
     #[must_use]
     pub fn state_root_anew(&self) -> u64 {
         self.states.store.recomputed_root()
@@ -33,7 +33,7 @@ impl Node {
     }
 
     /// Returns the writes of a durable attribute that this node holds, each with the process that has made it.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn durable_writes(&self, owner: NodeId, key: &[u8]) -> Vec<(crate::Stamp, Option<crate::BootId>)> {
         let (store, stored) = (&self.states.store, crate::state::encoding::DurableKey { owner, key }.stored());
         let slots = stored.iter().flat_map(|key| store.contributions(key)).filter(|slot| {
@@ -47,7 +47,7 @@ impl Node {
             .collect()
     }
 
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn watches_all_keys(&self) -> bool {
         self.states.listeners.watches.matches(&[])
     }

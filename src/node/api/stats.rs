@@ -21,7 +21,7 @@ const SPARE_BYTES: usize = 32 << 20;
 
 impl Node {
     /// Returns the time in which an update reaches all members.
-    #[cfg(any(feature = "net", feature = "sim"))]
+    #[cfg(feature = "net")]
     pub(crate) fn settle_time(&self) -> crate::types::Span {
         self.members.settle_time()
     }

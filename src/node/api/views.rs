@@ -166,7 +166,7 @@ impl Node {
     }
 
     /// Returns the slots of the member table that hold a member.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn member_slots(&self) -> impl Iterator<Item = MemberSlot> + '_ {
         self.members.table.slots()
     }

@@ -174,7 +174,7 @@ impl Node {
     }
 
     /// Whether messages wait in the outbox.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(crate) fn has_queued_messages(&self) -> bool {
         !self.cx.outbox.is_empty()
     }

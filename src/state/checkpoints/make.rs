@@ -337,7 +337,7 @@ mod tests {
         assert!(keys.held_in(new.log).map(|held| keys.reader().counted_amount(&held)).eq([21]));
     }
 
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     #[test]
     fn a_counter_of_many_writers_is_added_up_in_steps() {
         use crate::state::checkpoints::fixture::{checkpoint_of, finish};

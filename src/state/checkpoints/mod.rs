@@ -147,7 +147,7 @@ impl Folds {
     }
 
     /// Returns the name of the job in progress.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub const fn job_name(&self) -> Option<&'static str> {
         match self.job {
             _ if self.is_installing() => Some("installing"),

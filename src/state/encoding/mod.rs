@@ -12,6 +12,6 @@ pub(crate) use contribution::{
 };
 pub(crate) use durable::{DURABLE_VALUE_EXTRA, DurableKey, durable_clock, generation_in};
 pub(crate) use elements::{Dot, Elements, ElementsWriter, Removals, SET_GROWTH, element_len_max, elements_of};
-pub(crate) use greater::greater;
+pub use greater::greater;
 pub(crate) use log_id::{LogId, LogKind};
 pub use stamp::Stamp;

@@ -29,7 +29,7 @@ use crate::state::chains::Descent;
 use crate::types::{Instant, Phase, Span};
 
 /// The budget of a step: 512 looks, or 64 changes of short entries. `docs/latency.md` has the resulting times.
-pub(crate) const STEP: u32 = 512;
+pub const STEP: u32 = 512;
 
 /// The budget of the jobs, and the time of their next step.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ impl Jobs {
         Self { budget: Budget::new(STEP), pace: (STEP, Span::ZERO), rests_until: Instant::ZERO, is_pending: false }
     }
 
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub const fn set_pace(&mut self, step: u32, pause: Span) {
         (self.budget, self.pace) = (Budget::new(step), (step, pause));
     }

@@ -430,7 +430,7 @@ fn ids_covered(head: &RawStateListing, bucket: usize) -> (NodeId, NodeId) {
     (first.max(head.first()), last.min(head.last()))
 }
 
-#[cfg(all(test, feature = "sim"))]
+#[cfg(all(test, feature = "sim-hooks"))]
 mod tests {
     use super::*;
     use crate::config::Limits;

@@ -39,7 +39,7 @@ impl Store {
     }
 
     /// Panics if an entry is set aside for a reason that no longer applies. Reads would miss it.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn check_aside(&self, has_lapsed: impl Fn(EntrySlot) -> bool) {
         for (slot, sibling) in (0..).map(EntrySlot::new).zip(&self.records.siblings) {
             let Some(shape) = sibling.shape.filter(|shape| shape.aside != 0) else { continue };

@@ -166,11 +166,11 @@ impl Entry {
 
     /// The number of bits that [`Entry::flip`] can change: 5 for the [`Nature`], 1 for the presence of a time to live,
     /// and 48 for the version.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(in crate::state) const PROTECTED_BITS: usize = 5 + 1 + 48;
 
     /// Changes one bit, as a memory error would.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub(in crate::state) const fn flip(&mut self, bit: usize) {
         match bit {
             0..5 => self.flags ^= 1 << bit,

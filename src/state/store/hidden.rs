@@ -180,7 +180,7 @@ impl Store {
     }
 }
 
-#[cfg(all(test, feature = "sim"))]
+#[cfg(all(test, feature = "sim-hooks"))]
 mod tests {
     use super::*;
     use crate::config::Limits;

@@ -22,7 +22,7 @@ mod hidden;
 mod key_walk;
 mod log;
 mod logs;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-hooks")]
 mod memory_errors;
 mod mentions;
 mod names;
@@ -50,7 +50,7 @@ pub(crate) use cursors::{Budget, LogCursor, Stop, Tour, sample_logs};
 pub(crate) use entry::{Entry, EntryStage, MAYBE_REMOVED, SENDS_DONE};
 pub(crate) use key_walk::KeyWalk;
 pub(crate) use log::Log;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-hooks")]
 pub use memory_errors::PROTECTED_BITS;
 pub(crate) use mentions::Mention;
 pub(crate) use pages::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
@@ -192,7 +192,7 @@ pub struct Store {
     /// The log for which [`Store::plain_sum`] was called last, and its present sum.
     summed: Option<(LogSlot, u64)>,
     /// The number of entries and logs that were visited or changed. Simulations check by it that no call does too much.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     touched: core::sync::atomic::AtomicU64,
 }
 
@@ -248,7 +248,7 @@ impl Store {
             read: None,
             mark_count: 0,
             summed: None,
-            #[cfg(feature = "sim")]
+            #[cfg(feature = "sim-hooks")]
             touched: 0.into(),
         };
         // In a large hash table, each of the first entries would take a page fault, and one datagram has dozens.
@@ -283,14 +283,14 @@ impl Store {
 
     /// Counts entries or logs that were visited or changed.
     #[inline]
-    #[cfg_attr(not(feature = "sim"), allow(clippy::unused_self, clippy::missing_const_for_fn, unused_variables))]
+    #[cfg_attr(not(feature = "sim-hooks"), allow(clippy::unused_self, clippy::missing_const_for_fn, unused_variables))]
     pub fn touch(&self, count: u64) {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "sim-hooks")]
         self.touched.store(self.touched() + count, core::sync::atomic::Ordering::Relaxed);
     }
 
     /// Returns the sum of all that [`Store::touch`] has counted.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-hooks")]
     pub fn touched(&self) -> u64 {
         self.touched.load(core::sync::atomic::Ordering::Relaxed)
     }

@@ -60,7 +60,7 @@ impl Store {
     }
 
     /// Computes the state fingerprint anew from all entries. Tests compare it with the stored one.
-    #[cfg(any(test, feature = "sim"))]
+    #[cfg(any(test, feature = "sim-hooks"))]
     #[must_use]
     pub fn recomputed_root(&self) -> u64 {
         let counts = |entry: &&super::entry::Entry| {

@@ -1,8 +1,8 @@
 //! Tests of the comparison of methods that average numbers by gossip.
 
 use bruit::Profile;
-use bruit::sim::experiment::aggregate::{Method, Report, Setup, run};
-use bruit::sim::experiment::{Base, Runs};
+use bruit_sim::experiment::aggregate::{Method, Report, Setup, run};
+use bruit_sim::experiment::{Base, Runs};
 
 fn played(method: Method, loss_permille: u32, crashed_permille: u32) -> Report {
     let mut setup = Setup { crashed_permille, runs: Runs { count: 2, seed: 1 }, ..Setup::new(method) };

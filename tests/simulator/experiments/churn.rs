@@ -1,7 +1,7 @@
 //! Tests of the experiment on joins and departures at a steady rate.
 
-use bruit::sim::experiment::churn::{Setup, run};
 use bruit::{Profile, Span};
+use bruit_sim::experiment::churn::{Setup, run};
 
 #[test]
 fn moderate_churn_is_known_in_time() {

@@ -1,7 +1,7 @@
 //! Tests of the experiment on the time to detect a crash.
 
 use bruit::Profile;
-use bruit::sim::experiment::detect::{Report, Setup, run};
+use bruit_sim::experiment::detect::{Report, Setup, run};
 
 fn play(nodes: u32, crashes: u32, loss_permille: u32) -> Report {
     let mut setup = Setup::new(Profile::Lan);

@@ -1,7 +1,7 @@
 //! Tests of the experiment on false deaths under datagram loss.
 
 use bruit::Profile;
-use bruit::sim::experiment::false_death::{Setup, run};
+use bruit_sim::experiment::false_death::{Setup, run};
 
 #[test]
 fn twenty_percent_loss_kills_nobody() {

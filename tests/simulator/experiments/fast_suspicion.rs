@@ -1,7 +1,7 @@
 //! Tests the experiment about fast suspicion.
 
-use bruit::sim::experiment::fast_suspicion::{Setup, run};
 use bruit::{Profile, Span};
+use bruit_sim::experiment::fast_suspicion::{Setup, run};
 
 #[test]
 fn a_hundred_members_suspect_within_65_ms() {

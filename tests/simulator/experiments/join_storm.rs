@@ -1,7 +1,7 @@
 //! Tests of the experiment on nodes that all join at once.
 
 use bruit::Profile;
-use bruit::sim::experiment::join_storm::{Setup, run};
+use bruit_sim::experiment::join_storm::{Setup, run};
 
 #[test]
 fn all_nodes_join_within_seconds() {

@@ -1,7 +1,7 @@
 //! Tests that the failure detectors rank as in the Lifeguard paper, and that bruit is the fastest and surest.
 
-use bruit::sim::experiment::lifeguard::{Blocks, Figures, Report, Row, RowReport, Setup, run};
 use bruit::{Profile, Span};
+use bruit_sim::experiment::lifeguard::{Blocks, Figures, Report, Row, RowReport, Setup, run};
 
 /// Returns the results for blocks of 16 s, the hardest case that a test has time for.
 fn played() -> Report {

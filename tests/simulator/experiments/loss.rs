@@ -1,7 +1,7 @@
 //! Tests of the experiment of the SWIM paper on groups that lose many datagrams.
 
 use bruit::Profile;
-use bruit::sim::experiment::loss::{Setup, run};
+use bruit_sim::experiment::loss::{Setup, run};
 
 #[test]
 fn bruit_keeps_all_members_despite_loss() {

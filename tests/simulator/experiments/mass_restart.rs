@@ -1,7 +1,7 @@
 //! Tests of the experiment on the restart of a whole cluster.
 
-use bruit::sim::experiment::mass_restart::{Setup, run};
 use bruit::{Profile, Span};
+use bruit_sim::experiment::mass_restart::{Setup, run};
 
 use crate::common::large_cluster;
 

@@ -1,4 +1,4 @@
-//! Tests of the experiments in `src/sim/experiment`: small ones, from fixed seeds.
+//! Tests of the experiments in `tools/sim/src/experiment`: small ones, from fixed seeds.
 
 mod aggregate;
 mod churn;

@@ -1,9 +1,9 @@
 //! Tests of the experiment on rumor mongering.
 
 use bruit::Rng;
-use bruit::plan::{Calls, Counts, Mongering, Stops};
-use bruit::sim::experiment::mongering::{Report, Rule, Setup, run};
-use bruit::sim::experiment::{Distribution, Engine, SetupError};
+use bruit_sim::experiment::mongering::{Report, Rule, Setup, run};
+use bruit_sim::experiment::{Distribution, Engine, SetupError};
+use bruit_sim::plan::{Calls, Counts, Mongering, Stops};
 
 fn play(setup: &Setup) -> Report {
     run(setup, &|_, _| ()).expect("a good setup")

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bruit::sim::experiment::Moment;
-use bruit::sim::experiment::partition::{Setup, run};
 use bruit::{Profile, Span};
+use bruit_sim::experiment::Moment;
+use bruit_sim::experiment::partition::{Setup, run};
 
 #[test]
 fn empty_side_is_refused() {

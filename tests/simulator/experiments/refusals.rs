@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::sim::experiment::{Progress, SetupError, churn, detect, false_death, lifeguard, loss, state, steady, storm};
 use bruit::{Profile, Span};
+use bruit_sim::experiment::{Progress, SetupError, churn, detect, false_death, lifeguard, loss, state, steady, storm};
 
 #[test]
 fn too_short_watches_are_refused() {

@@ -1,8 +1,8 @@
 //! Tests of the experiment on the spread of rumors.
 
-use bruit::sim::Latency;
-use bruit::sim::experiment::rumors::{Report, Setup, run};
 use bruit::{Class, Profile, Rule, Span};
+use bruit_sim::Latency;
+use bruit_sim::experiment::rumors::{Report, Setup, run};
 
 fn play(class: Class, rules: &[Rule]) -> Report {
     let mut setup = Setup { rules: rules.to_vec(), ..Setup::new(class, Profile::Lan) };

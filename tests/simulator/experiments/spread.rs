@@ -1,10 +1,10 @@
 //! Tests that updates spread as the theory of gossip predicts.
 
-use bruit::plan::Mode;
-use bruit::sim::Latency;
-use bruit::sim::experiment::spread::{Report, Setup, run};
-use bruit::sim::experiment::{SetupError, Timing};
 use bruit::{Profile, Span};
+use bruit_sim::Latency;
+use bruit_sim::experiment::spread::{Report, Setup, run};
+use bruit_sim::experiment::{SetupError, Timing};
+use bruit_sim::plan::Mode;
 
 fn quick(nodes: u32, fanout: u32) -> Setup {
     let mut setup = Setup::new(Profile::Lan);

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bruit::sim::experiment::Runs;
-use bruit::sim::experiment::state::{ENTRY, in_step, newcomer, news, repair, unrest};
 use bruit::{Class, Profile, Span};
+use bruit_sim::experiment::Runs;
+use bruit_sim::experiment::state::{ENTRY, in_step, newcomer, news, repair, unrest};
 
 #[test]
 fn idle_traffic_ignores_state_size() {

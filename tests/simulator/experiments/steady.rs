@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::sim::experiment::steady::{Setup, run};
 use bruit::{Profile, Span};
+use bruit_sim::experiment::steady::{Setup, run};
 
 #[test]
 fn idle_traffic_ignores_cluster_size() {

@@ -1,7 +1,7 @@
 //! Tests of the experiment on rumors that all nodes publish at once, while members join and leave.
 
-use bruit::sim::experiment::storm::{Setup, run};
 use bruit::{Profile, Span};
+use bruit_sim::experiment::storm::{Setup, run};
 
 #[test]
 fn rumor_storm_is_delivered_within_limits() {

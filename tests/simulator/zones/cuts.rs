@@ -1,7 +1,7 @@
 //! Tests zones that lose each other, and the failure of the members between them.
 
-use bruit::sim::{Death, HostId};
 use bruit::{Class, Node, Span, ZoneLinks};
+use bruit_sim::{Death, HostId};
 
 use super::support::{Cluster, ZONES, agree, link, linked_zones, publish, write};
 

@@ -1,7 +1,7 @@
 //! Tests zones that answer some members, but not others.
 
-use bruit::sim::{Death, HostId};
 use bruit::{Class, Notice, Publication, SharedOp, SharedWrite, Span, Topic};
+use bruit_sim::{Death, HostId};
 
 use super::sites::{Sites, cut, params, see_down, sites, zone_notices};
 use super::support::link;

@@ -1,8 +1,8 @@
 //! Tests what a program sees of a zone that is lost, and how the zone is removed and forgotten.
 
-use bruit::sim::{Death, HostId};
 use bruit::wire::State;
 use bruit::{Class, Notice, Refusal, Span, Voters, Write};
+use bruit_sim::{Death, HostId};
 
 use super::sites::{Sites, cut, params, see_down, sites, zone_notices};
 use crate::common::clusters::in_zone;

@@ -1,7 +1,7 @@
 //! Tests that no zone is left out in a cluster with as many zones as there can be.
 
-use bruit::sim::{Death, HostId};
 use bruit::{Class, Config, Limits, Profile, Publication, SharedOp, SharedWrite, Span, Topic};
+use bruit_sim::{Death, HostId};
 
 use super::sites::{Sites, see_down, sites};
 use crate::common::clusters::in_zone;

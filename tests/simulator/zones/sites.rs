@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::sim::{Bounds, HostId, Observer, World};
 use bruit::{Config, Event, Instant, Limits, NodeId, Notice, Order, Params, RumorId, Span, ZoneLinks};
+use bruit_sim::{Bounds, HostId, Observer, World};
 
 use super::support::link;
 use crate::common::clusters::{form, in_zone};

@@ -1,7 +1,7 @@
 //! Tests two zones whose link carries only 8,000 bytes a second.
 
-use bruit::sim::{Death, Fate, HostId};
 use bruit::{Class, Instant, Publication, Question, Span, Topic, ZoneLink, ZoneLinks};
+use bruit_sim::{Death, Fate, HostId};
 
 use super::support::{Cluster, all_have, link, linked_zones, publish, write};
 

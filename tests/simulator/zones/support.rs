@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use bruit::sim::{HostId, Latency, Link, Observer, Passing, World};
 use bruit::wire::Section;
 use bruit::{
     Class, Config, Event, Instant, Limits, Node, Order, Publication, RumorId, SharedOp, SharedValue, SharedWrite, Span,
     Topic, ZoneLinks,
 };
+use bruit_sim::{HostId, Latency, Link, Observer, Passing, World};
 
 use crate::common::clusters::{all_agree, busy, form, in_zone};
 use crate::common::params::params_with;

@@ -1,7 +1,7 @@
 //! Tests how much travels between zones while all of them can be reached.
 
-use bruit::sim::Spec;
 use bruit::{Class, Node, Span, Write, ZoneLinks};
+use bruit_sim::Spec;
 
 use super::support::{agree, all_have, delays, link, linked_zones, publish, write};
 

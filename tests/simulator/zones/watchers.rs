@@ -1,8 +1,8 @@
 //! Tests that crashes are noticed in time, whatever the mixture of zones.
 
 use bruit::Span;
-use bruit::sim::Death;
-use bruit::sim::check::unwatched;
+use bruit_lab::check::unwatched;
+use bruit_sim::Death;
 
 use super::sites::{params, see_down, sites};
 

@@ -1,7 +1,6 @@
 //! The list of commands. Most commands have a file in [`commands`](crate::commands), which also holds their arguments.
 
 use bruit_agent::command as agent;
-use bruit_experiments::{plan, sim};
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
@@ -10,6 +9,7 @@ use crate::commands::{
     reset_state, set, stat, subscribe, tags, top, trace, unset, views, wait, watch, zones,
 };
 use crate::deferred::Deferred;
+use crate::{plan, sim};
 
 /// The whole command line.
 #[derive(Debug, Parser)]

@@ -17,9 +17,11 @@ mod keys;
 mod load;
 mod member_state;
 mod pairs;
+mod plan;
 #[cfg(unix)]
 mod process_one;
 mod program;
+mod sim;
 mod time;
 mod usage;
 mod watch;

@@ -1,5 +1,5 @@
-//! The commands of `bruit`, except `agent`, `plan` and `sim`, which are in other crates. Most files hold the arguments
-//! of one command, its request to the agent and the format of the answer.
+//! The commands of `bruit`, except `agent`, which has a crate, and `plan` and `sim`, which have folders. Most files
+//! hold the arguments of one command, its request to the agent and the format of the answer.
 
 pub mod agg;
 pub mod answer;
@@ -42,11 +42,11 @@ pub mod watch;
 pub mod zones;
 
 use bruit_agent::command as agent;
-use bruit_experiments::{plan, sim};
 use bruit_terminal::failure::Failure;
 
 use crate::args::{Command, Config};
 use crate::deferred::Deferred;
+use crate::{plan, sim};
 
 /// Runs one command.
 pub fn run(command: Command) -> Result<(), Failure> {

@@ -55,7 +55,6 @@ mod standing;
 mod state;
 mod stranded;
 mod support;
-mod swarm;
 mod tags;
 mod trace;
 mod usage;

@@ -17,6 +17,7 @@ mod soak;
 mod storm;
 pub mod strangers;
 mod suspect;
+pub mod swarm;
 
 use std::time::Duration;
 

@@ -1,0 +1,100 @@
+//! Plots about crashes, and about living members that are declared dead.
+
+use bruit_sim::experiment::loss::SAMPLE_EVERY;
+use bruit_sim::experiment::{false_death as losses, lifeguard as blocks};
+use bruit_terminal::plot::{Plot, Style, plot, series};
+
+use crate::sim::{detect, false_death, lifeguard, loss};
+
+/// Draws the share of crashes that have been noticed, by the time since the crash. For comparison, also draws the
+/// exponential distribution of the time until SWIM first pings a crashed member.
+pub fn detection(detect::Results { setup, report }: &detect::Results) -> Plot {
+    let crashes = f64::from(setup.runs.count);
+    let share =
+        |sample: &[f64]| (1_u32..).zip(sample).map(|(i, ms)| (ms / 1e3, 100.0 * f64::from(i) / crashes)).collect();
+    let end = [&report.first_pinged, &report.all_detected].into_iter().filter_map(|times| times.last()).copied();
+    let end = end.fold(0.0, f64::max);
+    let law = (0..=100_u32).map(|i| end * f64::from(i) / 100.0);
+    let law = law.map(|ms| (ms / 1e3, 100.0 * report.theory.first_pinged_within(ms))).collect();
+    let all = vec![
+        series("first ping, plain SWIM", law, Style::Dashed),
+        series("first ping", share(&report.first_pinged), Style::Line),
+        series("known to all", share(&report.all_detected), Style::Line),
+    ];
+    let title = format!("{} nodes, one crashes", setup.base.nodes);
+    plot(title, "seconds after the crash".to_owned(), "share of the crashes (%)", all)
+}
+
+/// Draws how many members have not been declared failed, over time. There is one curve for each of the compared
+/// protocols.
+pub fn group(loss::Results { setup, report }: &loss::Results) -> Plot {
+    let step = SAMPLE_EVERY.as_millis() as f64 / 1e3;
+    let end = setup.watch.as_millis() as f64 / 1e3;
+    let points = |course: &[f64]| {
+        let times = (1_u32..).map(|i| (f64::from(i) * step).min(end));
+        [(0.0, 0.0)].into_iter().chain(times.zip(course.iter().copied())).collect()
+    };
+    let all = report.rows.iter().map(|row| series(row.row.name(), points(&row.course), Style::Line)).collect();
+    let loss = f64::from(setup.base.link.loss_permille) / 10.0;
+    let title = format!("{} nodes join one after the other, loss {loss} %", setup.base.nodes);
+    plot(title, "seconds since the first start".to_owned(), "members never declared failed", all)
+}
+
+/// Draws the false positives by the number of blocked members. There is one curve for each of the compared protocols.
+pub fn false_positives(lifeguard::Results { setup, report }: &lifeguard::Results) -> Plot {
+    let curve = |row: &blocks::RowReport| {
+        let mut points: Vec<(f64, f64)> = Vec::new();
+        for cell in &row.cells {
+            let (members, wrong) =
+                (f64::from(cell.blocks.members), cell.runs.iter().map(|r| r.false_positives).sum::<u64>());
+            match points.iter_mut().find(|(x, _)| *x == members) {
+                Some((_, y)) => *y += wrong as f64,
+                None => points.push((members, wrong as f64)),
+            }
+        }
+        series(row.row.name(), points, Style::Dots)
+    };
+    let all = report.rows.iter().map(curve).collect();
+    let title = format!("{} members, some of which are blocked repeatedly", setup.base.nodes);
+    Plot { log_y: true, ..plot(title, "blocked members".to_owned(), "false positives", all) }
+}
+
+/// Draws the time until a blocked member is detected against the number of false positives. There is one dot for each
+/// of the compared protocols.
+pub fn latency(lifeguard::Results { setup, report }: &lifeguard::Results) -> Plot {
+    let dot = |row: &blocks::RowReport| {
+        let wrong = row.total(|run| run.false_positives) as f64;
+        let found = row.times(|run| &run.first_detected_ms);
+        let points = if found.count > 0 { vec![(wrong, found.p50 / 1e3)] } else { Vec::new() };
+        series(row.row.name(), points, Style::Dots)
+    };
+    let all = report.rows.iter().map(dot).collect();
+    let title = format!("{} members, some of which are blocked repeatedly", setup.base.nodes);
+    Plot { log_x: true, ..plot(title, "false positives".to_owned(), "seconds until the first detection, p50", all) }
+}
+
+/// Draws how many living members are suspected and declared dead, by the share of lost datagrams.
+pub fn false_deaths(false_death::Results { setup, report }: &false_death::Results) -> Plot {
+    let curve = |name: &str, of: fn(&losses::Row) -> f64| {
+        let points = report.rows.iter().map(|row| (f64::from(row.loss_permille) / 10.0, of(row))).collect();
+        series(name, points, Style::Dots)
+    };
+    let all = vec![
+        curve("declared dead", |row| row.verdicts.mean),
+        curve("suspected by own probe", |row| row.accusations.mean),
+        curve("suspected", |row| row.suspicions.mean),
+    ];
+    let title =
+        format!("false alarms among {} living members in {} s", setup.base.nodes, setup.watch.as_millis() / 1_000);
+    Plot { log_y: true, ..plot(title, "lost datagrams (%)".to_owned(), "events, summed over all nodes", all) }
+}
+
+/// Draws how often a living member is declared dead, by the time until all members know of a crash. There is one curve
+/// for each probe interval. `ours` is the point of the default parameters, which gets a ring.
+pub fn tradeoff(curves: &[(String, Vec<(f64, f64)>)], ours: Vec<(f64, f64)>) -> Plot {
+    let curves = curves.iter().map(|(name, dots)| series(name, dots.clone(), Style::Dots));
+    let all = curves.chain([series("profile lan", ours, Style::Ring)]).collect();
+    let title = "speed of detection against false deaths at 40 % loss".to_owned();
+    let x = "seconds until all nodes know of a crash, p50".to_owned();
+    Plot { log_y: true, ..plot(title, x, "false deaths, summed over all nodes", all) }
+}

@@ -1,0 +1,39 @@
+//! Plots about published rumors: how many nodes are not reached by gossip, and how rumors are delivered if all nodes
+//! publish at once.
+
+use bruit_config::Setting;
+use bruit_sim::experiment::rumors::Row;
+use bruit_terminal::plot::{Plot, Style, plot, series};
+
+use super::over_time;
+use crate::sim::rumors::Results;
+use crate::sim::storm;
+
+/// Draws the share of nodes that gossip does not reach, against the number of copies sent. These nodes get the rumor
+/// later by anti-entropy. There is one curve for each kind of stop rule, with one dot for each value of its parameter
+/// k.
+pub fn left_to_repair(Results { setup, report, .. }: &Results) -> Plot {
+    let mut curves: Vec<(String, Vec<(f64, f64)>)> = Vec::new();
+    let kind = |row: &Row| row.rule.show().rsplit_once('-').map(|(kind, _)| kind.to_owned()).unwrap_or_default();
+    for row in &report.rows {
+        let dot = (row.told.mean, row.residue.mean);
+        match curves.iter_mut().find(|(other, _)| *other == kind(row)) {
+            Some((_, dots)) => dots.push(dot),
+            None => curves.push((kind(row), vec![dot])),
+        }
+    }
+    let curves = curves.into_iter().map(|(name, dots)| series(&name, dots, Style::Dots)).collect();
+    let loss = f64::from(setup.base.link.loss_permille) / 10.0;
+    let title = format!("one rumor in gossip rounds, {} nodes, loss {loss} %", setup.base.nodes);
+    let (x, y) = ("copies sent per node", "share of nodes that gossip misses");
+    Plot { log_y: true, ..plot(title, x.to_owned(), y, curves) }
+}
+
+/// Draws the share of the rumors that have been delivered, over time.
+pub fn storm(storm::Results { setup, report }: &storm::Results) -> Plot {
+    let published = report.rows.iter().filter(|row| row.part.publishes());
+    let all = published.map(|row| over_time(row.part.name(), &row.course, 100.0)).collect();
+    let title = format!("{} nodes publish {} rumors each at once", setup.base.nodes, setup.rumors);
+    // Use a logarithmic axis, because nearly everything happens in the first of many seconds.
+    Plot { log_x: true, ..plot(title, "seconds since the publication".to_owned(), "rumors delivered (%)", all) }
+}

@@ -1,0 +1,223 @@
+//! A host of the virtual network. A host has an address, at most one process that runs a node, a socket buffer, an
+//! uplink, and a log of the node's events.
+
+use core::net::SocketAddr;
+use std::collections::VecDeque;
+
+use bruit::seal::Sealing;
+use bruit::{Event, Instant, Node, Notice, Rng, Span};
+
+use super::rumor_loops::RumorLoops;
+use super::storage::Storage;
+use crate::flights::Flight;
+use crate::{Build, Latency, Spec};
+
+/// The monotonic clock of a host.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Clock {
+    /// The virtual time at which the clock was set.
+    pub at: Instant,
+    /// The time that the clock showed when it was set.
+    pub showed: Span,
+    /// The number of microseconds that the clock gains per second. Negative if it loses time.
+    pub gains_ppm: i32,
+}
+
+impl Clock {
+    /// Returns by how many microseconds the clock advances in a second of virtual time.
+    fn micros_per_s(self) -> u64 {
+        MILLION.saturating_add_signed(self.gains_ppm.into())
+    }
+}
+
+/// The number of microseconds in a second.
+const MILLION: u64 = 1_000_000;
+
+/// Returns `span * by / over`, rounded up.
+fn scaled(span: Span, by: u64, over: u64) -> Span {
+    if by == over {
+        return span;
+    }
+    let nanos = (u128::from(span.as_nanos()) * u128::from(by)).div_ceil(over.max(1).into());
+    Span::nanos(nanos.try_into().unwrap_or(u64::MAX))
+}
+
+/// The uplink of a host: a cable of limited speed, with a queue in front of it. The headers of IP and UDP take time on
+/// the cable too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cable {
+    /// The speed in bytes per second. At least 1.
+    pub bytes_per_second: u32,
+    /// The size of the queue in bytes. If more bytes are already waiting, a further datagram is lost, and counted in
+    /// [`Tally::queue_lost`](crate::Tally::queue_lost).
+    pub queue_bytes: u32,
+}
+
+/// The way in which a process lacks processor time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Starvation {
+    /// Each run is late by a random delay with this distribution.
+    Late(Latency),
+    /// The process runs for `runs` in each [`Starvation::PERIOD`], counted from `since`.
+    Quota { runs: Span, since: Instant },
+}
+
+impl Starvation {
+    /// The period of a quota, as in Linux by default.
+    const PERIOD: Span = Span::millis(100);
+
+    /// Returns for how long the process has to wait, if it has work now.
+    pub fn delay(self, now: Instant, rng: &mut Rng) -> Span {
+        match self {
+            Self::Late(delay) => delay.draw(rng),
+            Self::Quota { runs, since } => {
+                let passed = Span::nanos(now.since(since).as_nanos() % Self::PERIOD.as_nanos());
+                if passed < runs { Span::ZERO } else { Self::PERIOD.saturating_sub(passed) }
+            }
+        }
+    }
+}
+
+/// The state of a host's process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Process {
+    /// The process runs normally.
+    Up,
+    /// The process gets processor time late: when a timer is due or a datagram arrives, it may run only after a delay.
+    Starved(Starvation),
+    /// The process neither reads nor sends datagrams, but its timers run.
+    Blocked,
+    /// The process does nothing until it is resumed.
+    Paused,
+    /// The process has died.
+    Down,
+}
+
+/// A host. The fields that every event uses come first, so that they share cache lines.
+#[derive(Debug)]
+#[repr(C, align(64))]
+pub(crate) struct Host {
+    /// The node. `None` while the process is down, and while the simulator calls the node.
+    pub node: Option<Box<Node>>,
+    /// The other event loops of the node, if it has several.
+    pub rumor_loops: Option<Box<RumorLoops>>,
+    pub clock: Clock,
+    /// The last instant at which the node was called for a timer, and how often it was called at that instant. A very
+    /// high number means that the node asks for the next call again and again without letting time pass.
+    pub last_ticks: (Instant, u32),
+    pub process: Process,
+    /// The time at which a process with too little processor time runs next. `None` if it has neither a datagram to
+    /// read nor a due timer to handle.
+    pub runs_at: Option<Instant>,
+    pub addr: SocketAddr,
+    /// The uplink, if its speed is limited.
+    pub cable: Option<Cable>,
+    /// The time until which the cable is busy with datagrams that were sent before.
+    pub cable_busy_until: Instant,
+    /// The description from which each process of this host is created.
+    pub spec: Box<Spec>,
+    /// The program that the next process of this host runs.
+    pub build: Build,
+    /// The addresses through which the present process was told to join.
+    pub seeds: Vec<SocketAddr>,
+    pub storage: Box<Storage>,
+    /// The views of the node, if the world builds them.
+    pub views: Option<Box<bruit::internals::Follower>>,
+    /// The seconds by which the host's wall clock has been moved. No node reads this clock.
+    pub wall_offset_s: i64,
+    /// The datagrams that wait in the socket because the process is paused, blocked or starved.
+    pub inbox: VecDeque<Flight>,
+    /// The last events of the node, with the virtual time of each.
+    pub events: VecDeque<(Instant, Event)>,
+    /// The number of events that were removed from `events` to make room.
+    pub events_forgotten: u64,
+    /// The first notices that the node has reported, with the virtual time of each. A notice is a condition that an
+    /// operator should know about. Unlike events, old notices are not replaced by later ones.
+    pub notices: VecDeque<(Instant, Notice)>,
+}
+
+impl Host {
+    pub fn new(spec: Spec, build: Build, addr: SocketAddr) -> Self {
+        Self {
+            spec: Box::new(spec),
+            build,
+            seeds: Vec::new(),
+            storage: Box::default(),
+            views: None,
+            rumor_loops: None,
+            addr,
+            process: Process::Down,
+            node: None,
+            clock: Clock::default(),
+            wall_offset_s: 0,
+            inbox: VecDeque::new(),
+            runs_at: None,
+            cable: None,
+            cable_busy_until: Instant::ZERO,
+            events: VecDeque::new(),
+            events_forgotten: 0,
+            notices: VecDeque::new(),
+            last_ticks: (Instant::ZERO, 0),
+        }
+    }
+
+    /// Returns the time that the host's monotonic clock shows at the virtual time `now`.
+    pub fn clock_time(&self, now: Instant) -> Instant {
+        Instant::ZERO + self.clock.showed + scaled(now.since(self.clock.at), self.clock.micros_per_s(), MILLION)
+    }
+
+    /// Returns the virtual time at which the host's monotonic clock shows `local`.
+    pub fn virtual_time(&self, local: Instant) -> Instant {
+        self.clock.at + scaled(local.since(Instant::ZERO + self.clock.showed), MILLION, self.clock.micros_per_s())
+    }
+
+    /// Gives all event loops of the running node other keys.
+    pub fn set_sealing(&mut self, now: Instant, sealing: Sealing) {
+        let local = self.clock_time(now);
+        self.rumor_loops.iter_mut().for_each(|loops| loops.set_sealing(local, &sealing));
+        assert!(self.node.as_mut().expect("it runs").set_sealing(local, sealing), "it was created with keys");
+    }
+
+    /// Puts a datagram of `bytes` bytes, headers included, into the queue of the cable. Returns the time until it is
+    /// transmitted, or `None` if the queue is full and the datagram is lost.
+    pub fn queue_on_cable(&mut self, now: Instant, bytes: usize) -> Option<Span> {
+        let Some(cable) = self.cable else { return Some(Span::ZERO) };
+        let time_for = |bytes: u64| Span::nanos(bytes * 1_000_000_000 / u64::from(cable.bytes_per_second.max(1)));
+        let wait = self.cable_busy_until.since(now);
+        if wait > time_for(u64::from(cable.queue_bytes)) {
+            return None;
+        }
+        self.cable_busy_until = now + wait + time_for(bytes as u64);
+        Some(self.cable_busy_until.since(now))
+    }
+
+    /// Stores an event of the node. Removes the oldest stored event if there are already `max`.
+    pub fn keep_event(&mut self, now: Instant, event: Event, max: usize) {
+        if max == 0 {
+            return;
+        }
+        if self.events.len() == max {
+            self.events.pop_front();
+            self.events_forgotten += 1;
+        }
+        self.events.push_back((now, event));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bruit::{Config, Params};
+
+    use super::*;
+
+    #[test]
+    fn full_cable_queue_drops_datagrams() {
+        let params = Params::try_from(Config::default()).expect("the defaults agree with each other");
+        let mut host = Host::new(Spec::new("a", params), Build::default(), ([10, 0, 0, 1], 1).into());
+        host.cable = Some(Cable { bytes_per_second: 1_000_000, queue_bytes: 2_000 });
+        let now = Instant::ZERO;
+        let took: Vec<_> = (0..4).map(|_| host.queue_on_cable(now, 1_000).map(Span::as_micros)).collect();
+        assert_eq!(took, [Some(1_000), Some(2_000), Some(3_000), None]);
+        assert_eq!(host.queue_on_cable(now + Span::millis(3), 1_000).map(Span::as_micros), Some(1_000));
+    }
+}
