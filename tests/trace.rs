@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use bruit_lab::swarm::{Setup, Size, run};
+use bruit_histories::swarm::{Setup, Size, run};
 
 fn trace_of(seeds: Range<u64>) -> u64 {
     run(&Setup { seeds, size: Size { nodes: 8, acts: 20 } }, &|_, _| ()).trace_hash

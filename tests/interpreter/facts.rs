@@ -2,7 +2,7 @@
 //! them to say what must hold, and to show that they have met their case.
 
 use bruit::{Instant, NodeId};
-use bruit_lab::check::Coverage;
+use bruit_histories::check::Coverage;
 use bruit_sim::{HostId, Observer};
 
 use super::{Interpreter, Printed, after, number};

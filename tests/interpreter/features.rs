@@ -2,8 +2,8 @@
 
 use bruit::seal::Sealing;
 use bruit::{ConfigError, Params, Span, Voters, ZoneLinks};
-use bruit_lab::check::Checks;
-use bruit_lab::swarm::{Chore, Load, Stage, tagged_voters};
+use bruit_histories::check::Checks;
+use bruit_histories::swarm::{Chore, Load, Stage, tagged_voters};
 use bruit_sim::Build;
 use bruit_sim::numbered_keys;
 

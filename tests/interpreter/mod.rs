@@ -38,11 +38,11 @@
 //! shared A KEY (the value of a key that all nodes may write)   keys A (the other keys that A holds)
 //! network (numbers of datagrams sent, lost and so on)   trace (a hash of all datagrams)
 //! sees A B,C (their states and generations)   is A ready|stranded|fenced
-//! raised GROUP.NAME [at A] [over N] (whether this count of `bruit_lab::check::Coverage` is above 0, or above N)
+//! raised GROUP.NAME [at A] [over N] (whether this count of `bruit_histories::check::Coverage` is above 0, or above N)
 //! disquiet (members that are seen in a wrong state, and missing rumors and keys)
 //! ```
 //! An address is written as ADDR or as the name of a host. Hosts get 10.0.0.1:4100 and so on, in the order in which
-//! scripts first name them. After each command the interpreter checks the rules of `bruit_lab::check`, which must
+//! scripts first name them. After each command the interpreter checks the rules of `bruit_histories::check`, which must
 //! always hold.
 
 mod facts;
@@ -58,13 +58,13 @@ use bruit::{
     Class, Config, DropReason, Limits, MergeRule, Mode, NodeId, Order, Params, Profile, Publication, RumorStart,
     SharedOp, SharedWrite, Span, Topic, Write,
 };
-use bruit_lab::check::{Checks, disquiet};
-use bruit_lab::swarm::{JUNK_FROM, Stage, VOTER_TAG, junk, value_within};
+use bruit_histories::check::{Checks, disquiet};
+use bruit_histories::swarm::{JUNK_FROM, Stage, VOTER_TAG, junk, value_within};
 use bruit_sim::{Cable, Death, Fate, HostId, Latency, Link, Spec};
 
 use crate::common::clusters::all_agree;
 
-type World = bruit_lab::check::CheckedWorld;
+type World = bruit_histories::check::CheckedWorld;
 
 /// The lines that a command prints, or an error text if the command is invalid.
 type Printed = Result<Vec<String>, String>;

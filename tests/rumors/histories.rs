@@ -1,7 +1,7 @@
 //! Plays random sequences of faults (histories) in which publishers crash, leave and return, and new members join. Each
 //! rumor must be delivered exactly once, and a rumor may be reported as lost only if it was.
 
-use bruit_lab::swarm::{Plan, Size, play};
+use bruit_histories::swarm::{Plan, Size, play};
 
 /// Seeds of histories that once failed for rare reasons:
 ///

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use bruit::wire::{Kind, State};
 use bruit::{BootId, Class, Event, Incarnation, Order, Publication, Span, Topic};
-use bruit_lab::check::{Check, Checks, Quiet, disquiet};
+use bruit_histories::check::{Check, Checks, Quiet, disquiet};
 use bruit_sim::numbered_keys;
 use bruit_sim::{Bounds, Death, Fate, HostId, Observer, Passing, Spec, World};
 

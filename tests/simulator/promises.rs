@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bruit::wire::Kind;
 use bruit::{Class, Config, Event, Limits, Order, Params, SharedOp, SharedWrite, Span, Voters};
-use bruit_lab::check::{Checks, Promise};
-use bruit_lab::swarm::{Chore, Load, Stage};
+use bruit_histories::check::{Checks, Promise};
+use bruit_histories::swarm::{Chore, Load, Stage};
 use bruit_sim::{Death, Fate, HostId, Observer, Passing, Spec};
 
 /// The rate of a clock that nearly stands still.

@@ -4,8 +4,8 @@
 
 use bruit::DropReason;
 use bruit::wire::Kind;
-use bruit_lab::check::Promise;
-use bruit_lab::swarm::{Act, History, Report, Setup, Size, Step, run};
+use bruit_histories::check::Promise;
+use bruit_histories::swarm::{Act, History, Report, Setup, Size, Step, run};
 
 use crate::interpreter::Interpreter;
 
@@ -117,8 +117,8 @@ const QUESTIONS: &str = "answered dead no_handler silent calm disturbed";
 const NOTICES: &str = "write_dropped fold_waits store_failed store_recovered file_damaged";
 
 fn explained(report: &Report) -> String {
-    let script = |failure: &bruit_lab::swarm::Failure| failure.shorter.as_ref().map(|s| s.script.clone());
-    let of = |failure: &bruit_lab::swarm::Failure| {
+    let script = |failure: &bruit_histories::swarm::Failure| failure.shorter.as_ref().map(|s| s.script.clone());
+    let of = |failure: &bruit_histories::swarm::Failure| {
         format!("seed {}: {}\n{}", failure.seed, failure.violation, script(failure).unwrap_or_default())
     };
     report.failures.iter().map(of).collect()

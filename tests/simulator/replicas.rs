@@ -2,7 +2,7 @@
 //! writes to the checks than those that the nodes have made.
 
 use bruit::{Class, Config, Instant, Limits, MergeRule, Node, Profile, SharedOp, SharedWrite, Span, Write};
-use bruit_lab::check::{Check, Checks};
+use bruit_histories::check::{Check, Checks};
 use bruit_sim::{Bounds, Death, HostId, Observer, Spec, World, Written};
 
 use super::two::Two;

@@ -1,7 +1,7 @@
 //! Tests of the forged datagrams in random histories.
 
 use bruit::{Config, DropReason, Params, Profile, Span};
-use bruit_lab::swarm::{JUNK_FROM, junk};
+use bruit_histories::swarm::{JUNK_FROM, junk};
 use bruit_sim::{Spec, World};
 
 #[test]

@@ -1,7 +1,7 @@
 //! A cluster of two members, to which the tests of the checks add an error.
 
 use bruit::{Config, Node, Params, Profile, Span};
-use bruit_lab::check::Checks;
+use bruit_histories::check::Checks;
 use bruit_sim::{Bounds, HostId, Spec, World};
 
 use crate::common::clusters::form;

@@ -2,7 +2,7 @@
 
 use bruit::wire::Kind;
 use bruit::{Config, Instant, Limits, Params, Profile, Span};
-use bruit_lab::check::Coverage;
+use bruit_histories::check::Coverage;
 use bruit_sim::{Bounds, Death, HostId, Latency, Spec, World};
 
 use crate::common::clusters::{form, numbered};

@@ -4,7 +4,7 @@
 
 use bruit::wire::Section;
 use bruit::{Class, Config, Limits, Mode, Profile, Span, Write};
-use bruit_lab::check::disquiet;
+use bruit_histories::check::disquiet;
 use bruit_sim::{HostId, Observer, Passing, Spec, World};
 
 use super::support::{durable, own, removed};

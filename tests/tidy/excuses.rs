@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use bruit_lab::check::Excuse;
+use bruit_histories::check::Excuse;
 
 use super::markdown::leads_somewhere;
 
@@ -14,7 +14,7 @@ fn each_excuse_names_a_section_of_the_manual() {
     let missing: Vec<&Excuse> = Excuse::ALL.iter().filter(is_missing).collect();
     assert!(
         missing.is_empty(),
-        "name the present section in tools/lab/src/check/excuses.rs, or drop these: {missing:#?}"
+        "name the present section in tools/lab/histories/src/check/excuses.rs, or drop these: {missing:#?}"
     );
 }
 

@@ -1,8 +1,8 @@
 //! Tests that nodes allocate no memory during random histories of faults and use. The test counts allocations only
 //! while a node handles a call, because the simulation around the nodes may allocate.
 
-use bruit_lab::check::Check;
-use bruit_lab::swarm::{History, Plan, Size, play};
+use bruit_histories::check::Check;
+use bruit_histories::swarm::{History, Plan, Size, play};
 
 use crate::common::allocations::tally;
 

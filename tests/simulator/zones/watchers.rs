@@ -1,7 +1,7 @@
 //! Tests that crashes are noticed in time, whatever the mixture of zones.
 
 use bruit::Span;
-use bruit_lab::check::unwatched;
+use bruit_histories::check::unwatched;
 use bruit_sim::Death;
 
 use super::sites::{params, see_down, sites};

@@ -22,7 +22,3 @@ pub fn count<T>(work: impl FnOnce() -> T) -> T {
 pub const fn counted() -> Option<u64> {
     None
 }
-
-#[cfg(feature = "count-alloc")]
-#[global_allocator]
-static ALLOCATOR: bruit_allocations::Counting = bruit_allocations::Counting;

@@ -1,6 +1,6 @@
 //! Counts the allocations that the event loops of nodes make while they run. There should be none.
 //!
-//! A program makes [`Counting`] its global allocator. That passes all calls on to the system's
+//! A program that links this crate gets a global allocator that counts. It passes all calls on to the system's
 //! allocator, and counts every allocation and reallocation of certain threads. These are the threads that run the event
 //! loops of nodes, and they are counted only while the loop runs. Other allocations of the program, such as arguments,
 //! tables and connections, do not belong to a node and are not counted.
@@ -38,9 +38,10 @@ fn note() {
     }
 }
 
-/// The allocator that counts.
-#[derive(Debug)]
-pub struct Counting;
+struct Counting;
+
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
 
 // SAFETY: every call is passed on unchanged to the system's allocator, which keeps the contract. `note` neither
 // allocates nor unwinds.
@@ -72,9 +73,6 @@ unsafe impl GlobalAlloc for Counting {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[global_allocator]
-    static ALLOCATOR: Counting = Counting;
 
     // There is only one test. The counter includes all threads, so tests that run at the same time would disturb each
     // other.

@@ -1,5 +1,5 @@
-//! Measures real clusters on this machine, on loopback or in separate network namespaces. Also plays random histories
-//! of faults on simulated clusters.
+//! Measures real clusters on this machine, on loopback or in separate network namespaces. `command/swarm` plays the random
+//! histories of the crate `bruit-histories` on simulated clusters.
 //!
 //! ```text
 //! command/   one file per measurement, with its arguments, its steps and its report
@@ -12,8 +12,6 @@
 //! guest      a member that records the datagrams that it sends
 //! network    hosts in network namespaces that lose datagrams and can be cut off
 //! delay      a switch that delays datagrams, for kernels without netem
-//! swarm/     random histories in the simulator: how they are drawn, played and shortened
-//! check/     the rules against which a simulated cluster is checked
 //! ```
 //! Whether a measurement has failed depends on counts, such as those of false deaths, of members that never join, and
 //! of allocations. A long soak test also fails if the memory of an agent grows. Times are printed but never judged,
@@ -23,7 +21,6 @@
 
 pub mod bare_sockets;
 pub mod burst;
-pub mod check;
 pub mod cluster;
 pub mod command;
 mod cores;
@@ -40,7 +37,6 @@ pub mod report;
 pub mod rumor_spread;
 pub mod scenario;
 pub mod soak;
-pub mod swarm;
 pub mod usage;
 pub mod views;
 pub mod watch;

@@ -6,9 +6,6 @@ use bruit_lab::{command, encryption, interrupt};
 use bruit_terminal::failure::Failure;
 use clap::Parser;
 
-#[global_allocator]
-static ALLOCATOR: bruit_allocations::Counting = bruit_allocations::Counting;
-
 /// Measure real bruit clusters on this machine, or play random histories on simulated ones
 ///
 /// The program uses only loopback and network namespaces of its own, and ends everything that it has started. Exit

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use bruit_lab::swarm::{Setup, Size, run};
+use bruit_histories::swarm::{Setup, Size, run};
 use serde_json::Value;
 
 #[derive(Debug)]

@@ -34,7 +34,7 @@
 //! counted, as on a real network.
 //!
 //! [`experiment`] has the experiments of `bruit sim`, and [`plan`] the planner, with which they are compared. The random
-//! histories and their checkers are in `bruit-lab`. This crate has no stable API.
+//! histories and their checkers are in `tools/lab/histories`. This crate has no stable API.
 #![forbid(unsafe_code)]
 
 mod addresses;

@@ -8,13 +8,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use bruit::Span;
+use bruit_histories::check::{Excuse, Promise};
+use bruit_histories::swarm::{self, Failure as Broken, History, Report, Setup, Size};
 use bruit_terminal::failure::{Code, Failure};
 use bruit_terminal::output::{self, Paint, Table};
 use bruit_terminal::progress::Line;
 use serde_json::{Value, json};
-
-use crate::check::{Excuse, Promise};
-use crate::swarm::{self, Failure as Broken, History, Report, Setup, Size};
 
 /// Run clusters with random features, networks and faults, then heal them, and check all rules
 #[derive(Debug, clap::Args)]
@@ -230,9 +229,9 @@ fn table(report: &Report) -> Table {
 
 #[cfg(test)]
 mod tests {
-    use crate::check::{Check, Violation};
-    use crate::swarm::Shorter;
     use bruit::Instant;
+    use bruit_histories::check::{Check, Violation};
+    use bruit_histories::swarm::Shorter;
 
     use super::*;
 

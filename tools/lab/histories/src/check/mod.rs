@@ -7,7 +7,7 @@
 //! [`Stage`](crate::swarm::Stage) also checks each [`Promise`], which holds only under certain conditions.
 //!
 //! ```
-//! use bruit_lab::check::{Checks, Quiet, disquiet};
+//! use bruit_histories::check::{Checks, Quiet, disquiet};
 //! use bruit_sim::{Bounds, Spec, World};
 //! use bruit::{Config, Params};
 //!
