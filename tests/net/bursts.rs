@@ -81,6 +81,32 @@ fn a_fast_stream_waits_for_the_repair_of_its_losses() {
 }
 
 #[test]
+fn fast_streams_cost_each_other_no_rumors() {
+    const COUNT: u64 = 2_000;
+    let network = Network::new();
+    let config = Config { gossip_interval: Duration::from_millis(500), ..Config::new(Profile::Lan) };
+    let params = Params::new(&config, &Limits { rumors: 256, ..Limits::default() }).expect("consistent");
+    let nodes = ["a", "b", "c", "d"].map(|name| joined(network.builder(name).params(params.clone())));
+    nodes.iter().for_each(|node| node.subscribe(None, Order::Origin).expect("room"));
+    until("all are up", || nodes.iter().all(|node| node.members().len() == 4));
+    let publish = |node: &Handle, count| {
+        (0..count).for_each(|_| _ = node.publish(Topic::new("t"), Class::Urgent, &[0; 64]).expect("it waits"))
+    };
+    let expect_all = |node: &Handle, count| {
+        for _ in 0..3 * count {
+            let next = node.next_rumor(PATIENCE);
+            assert!(matches!(next, Some(Delivery::Rumor(_))), "{}: {next:?}", node.name());
+        }
+    };
+    nodes.iter().for_each(|node| publish(node, 1));
+    nodes.iter().for_each(|node| expect_all(node, 1));
+    network.delay(Duration::from_millis(1));
+    [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a")].into_iter().for_each(|(x, y)| network.loss_between(x, y, 0.02));
+    std::thread::scope(|scope| nodes.iter().for_each(|node| drop(scope.spawn(|| publish(node, COUNT)))));
+    nodes.iter().for_each(|node| expect_all(node, COUNT));
+}
+
+#[test]
 fn a_paused_member_holds_no_stream_up() {
     const COUNT: u64 = 12_000;
     let network = Network::new();

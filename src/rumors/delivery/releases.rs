@@ -23,6 +23,7 @@ const PER_ARRIVAL: u32 = 2;
 pub(in crate::rumors) struct Releases {
     /// Their indexes in the store, ordered by [`place`].
     held: Tree,
+    count: u32,
     /// The origins whose release is not complete.
     pending: SlotSet<OriginSlot>,
 }
@@ -33,7 +34,7 @@ fn place(store: &RumorStore, index: u32) -> (OriginSlot, u64) {
 
 impl Releases {
     pub fn new(rumors: usize, origins: usize) -> Self {
-        Self { held: Tree::new(rumors), pending: SlotSet::new(origins) }
+        Self { held: Tree::new(rumors), count: 0, pending: SlotSet::new(origins) }
     }
 
     pub const fn memory_bytes(rumors: usize, origins: usize) -> usize {
@@ -48,12 +49,26 @@ impl Releases {
         self.pending.contains(origin)
     }
 
+    /// Returns the number of rumors that are held back.
+    pub const fn held(&self) -> u32 {
+        self.count
+    }
+
+    /// Like [`RumorStore::renew_oldest`], for a rumor that is held back at `index`.
+    pub fn renew_oldest(&mut self, store: &mut RumorStore, index: u32) -> u32 {
+        self.held.remove(index);
+        let index = store.renew_oldest();
+        self.held.insert(index, |other| place(store, other) < place(store, index));
+        index
+    }
+
     /// Holds back the rumor at an index of the store.
     pub fn hold(&mut self, origins: &mut Origins, store: &mut RumorStore, index: u32) {
         store.get_mut(index).held = true;
         self.held.insert(index, |other| place(store, other) < place(store, index));
         let record = origins.get_mut(store.get(index).origin);
         record.held += 1;
+        self.count += 1;
         debug_assert!(record.held <= record.retained, "the payloads of held rumors are retained");
     }
 
@@ -64,6 +79,7 @@ impl Releases {
         self.held.remove(index);
         let record = origins.get_mut(entry.origin);
         record.held -= 1;
+        self.count -= 1;
         if record.held == 0 {
             self.pending.remove(entry.origin);
         }

@@ -9,6 +9,7 @@ use super::Rumors;
 use super::delivery::rumor_ref;
 use super::delivery::subscriptions::Order;
 use super::origins::SequenceWindow;
+use super::store::evict::evict_or_renew;
 use super::store::{NewRumor, Room};
 use crate::config::Limits;
 use crate::context::Context;
@@ -124,7 +125,7 @@ impl Rumors {
             if (is_queued || self.awaits_sending(cx, members, index)) && members.reachable_count() > 1 {
                 return Err(Refusal::RumorsWait { class, retained: self.store.len() });
             }
-            self.evict_rumor(cx, members);
+            evict_or_renew(cx, members, self);
         }
     }
 

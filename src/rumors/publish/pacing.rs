@@ -1,7 +1,8 @@
 //! Flow control: a fast publisher waits for members that are still fetching the rumors that it would evict.
 //!
 //! A full store holds a few milliseconds of the fastest stream, which is less than the repair of a burst of lost datagrams
-//! takes. So the publisher polls some near members, its *followers*, for their watermarks.
+//! takes. So the publisher polls some near members, its *followers*, for their watermarks. Gaps in their answers
+//! show congestion, and shrink the window of rumors that may be under way.
 
 use arrayvec::ArrayVec;
 
@@ -11,7 +12,7 @@ use crate::context::{Context, Message};
 use crate::members::Members;
 use crate::rumors::store::RumorStore;
 use crate::types::Instant;
-use crate::wire::Digest;
+use crate::wire::{Digest, RawRumor};
 
 /// In a larger cluster, the followers are a random sample.
 const FOLLOWERS_MAX: usize = 16;
@@ -21,12 +22,18 @@ const POLLS_PER_WINDOW: u64 = 3;
 const STREAMS_MAX: u64 = 16;
 /// A publisher that waits polls this often in a gossip interval.
 const POLLS_PER_INTERVAL: u32 = 32;
-/// Nobody waits for a follower that has been silent for this many gossip intervals.
+/// Nobody waits for a follower that has sent nothing for this many gossip intervals, although it was polled.
 const SILENT_INTERVALS: u32 = 2;
+/// The same for one that sends other datagrams. Congestion can drop many polls in a row.
+const UNANSWERED_INTERVALS: u32 = 10;
+/// The window before the first poll, in rumors. The smallest store has room for it.
+const FIRST_WINDOW: u64 = 18;
+/// Congestion shrinks the window to no fewer bytes on the wire than this.
+const WINDOW_BYTES_MIN: u64 = 12_000;
 /// Nobody waits to keep a rumor that is this many gossip intervals old.
-const KEPT_INTERVALS: u32 = 10;
+const KEPT_INTERVALS: u32 = 30;
 /// A poll requests a rumor that is this far in the future. The follower lacks it, and so answers with its digest.
-pub(in crate::rumors) const POLL_AHEAD: u64 = 1 << 24;
+const POLL_AHEAD: u64 = 1 << 24;
 
 /// The rumors that this node has published.
 #[derive(Clone, Copy)]
@@ -38,12 +45,14 @@ pub(crate) struct OwnStream<'a> {
 }
 
 impl OwnStream<'_> {
-    /// Returns how many rumors may be under way. A member that holds one for in-order delivery stores the missing earlier
-    /// ones after it, and as many later ones. Another stream may add a window meanwhile, so this is less than a third of a store.
+    /// Returns how many rumors all streams together may have under way. The store gives a few more a second chance.
     fn window(self, limits: &Limits) -> u64 {
-        let mean_len = self.store.bytes_used().div_ceil(self.store.len().max(1)).max(1);
-        let capacity = limits.rumors.min(limits.rumor_bytes / mean_len);
+        let capacity = limits.rumors.min(limits.rumor_bytes / self.mean_len());
         u64::from((capacity * 5 / 16).min(limits.rumor_window))
+    }
+
+    fn mean_len(self) -> u32 {
+        self.store.bytes_used().div_ceil(self.store.len().max(1)).max(1)
     }
 
     /// Whether a rumor is retained, and recent enough to wait for its repair.
@@ -62,68 +71,89 @@ struct Follower {
     silent_since: Option<Instant>,
 }
 
+impl Follower {
+    /// Whether the follower may still answer its polls.
+    fn is_awaited(&self, cx: &Context, members: &Members) -> bool {
+        let (now, interval) = (cx.now(), cx.params.gossip_interval);
+        self.silent_since.is_none_or(|polled_at| {
+            let silence = now.since(polled_at.max(members.table.get(self.slot).heard_at));
+            silence < interval * SILENT_INTERVALS && now.since(polled_at) < interval * UNANSWERED_INTERVALS
+        })
+    }
+}
+
+/// The congestion window, in rumors.
+#[derive(Debug)]
+struct Congestion {
+    window: u64,
+    /// Whether a follower has shown a gap since the last step.
+    has_gap: bool,
+    /// Whether the publisher has waited since then. Otherwise the stream leaves room on its link, and gaps are random losses.
+    has_waited: bool,
+    /// Gaps up to this sequence number have shrunk the window already.
+    shrunk_at: u64,
+}
+
+impl Default for Congestion {
+    fn default() -> Self {
+        Self { window: FIRST_WINDOW, has_gap: false, has_waited: false, shrunk_at: 0 }
+    }
+}
+
+impl Congestion {
+    /// Halves the window at congestion. Otherwise raises it, quickly until the first congestion. It never exceeds `max`.
+    fn step(&mut self, own: OwnStream<'_>, max: u64) {
+        if core::mem::take(&mut self.has_gap) & core::mem::take(&mut self.has_waited) {
+            (self.window, self.shrunk_at) = (self.window / 2, own.last);
+        } else {
+            self.window += self.window.div_ceil(if self.shrunk_at == 0 { 2 } else { 16 });
+        }
+        let min = WINDOW_BYTES_MIN.div_ceil(u64::from(own.mean_len()) + size_of::<RawRumor>() as u64);
+        self.window = self.window.max(min).min(max);
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Pacing {
     followers: ArrayVec<Follower, FOLLOWERS_MAX>,
     /// The numbers of own and of other rumors at the last poll of all followers.
     polled_after: (u64, u64),
-    /// How many streams as fast as the own one have filled the store before that poll. 0 before the first.
+    /// How many streams as fast as the own one have filled the store before that poll.
     streams: u64,
     polled_at: Instant,
-    /// As a follower: a stream of which rumors are missing, and the time of its last poll.
-    behind: Option<(OriginSlot, Instant)>,
-    /// The last own sequence number before this node fell behind. Its own rumors evict held ones too.
-    last_in_step: u64,
+    congestion: Congestion,
 }
 
 impl Pacing {
-    /// Notes a member's digest of this node's own rumors. If it retains none, it is [busy](Self::is_busy).
+    /// Notes a member's digest of this node's own rumors.
     pub(in crate::rumors) fn note_digest(&mut self, own: OwnStream<'_>, member: MemberSlot, digest: &Digest) {
         let Some(follower) = self.followers.iter_mut().find(|follower| follower.slot == member) else { return };
         follower.silent_since = None;
-        if digest.complete < own.last && own.store.find(own.origin, digest.complete + 1).is_none() {
-            follower.complete = u64::MAX;
-        } else if digest.kept > 0 || follower.complete == u64::MAX {
-            follower.complete = digest.complete;
-        }
-    }
-
-    /// Notes a poll of an origin. Returns whether that has to wait, since its rumors would evict those that this node holds
-    /// back for another stream.
-    pub(in crate::rumors) fn is_busy(&mut self, cx: &Context, origin: OriginSlot, has_gap: bool) -> bool {
-        let other = self.recently_behind(cx).filter(|(behind, _)| *behind != origin);
-        self.behind = other.or(has_gap.then_some((origin, cx.now())));
-        other.is_some()
-    }
-
-    fn recently_behind(&self, cx: &Context) -> Option<(OriginSlot, Instant)> {
-        self.behind.filter(|(_, at)| cx.now().since(*at) < cx.params.gossip_interval / 2)
+        self.congestion.has_gap |= digest.seen != 0 && digest.complete >= self.congestion.shrunk_at;
+        let is_too_late = digest.complete < own.last && own.store.find(own.origin, digest.complete + 1).is_none();
+        follower.complete = if is_too_late { u64::MAX } else { digest.complete };
     }
 
     /// Must precede each publication of a stream. If it has to wait for a follower, returns the time
     /// at which to try again, unless a datagram arrives earlier.
     pub(crate) fn pace(&mut self, cx: &mut Context, members: &Members, own: OwnStream<'_>) -> Option<Instant> {
         let (now, interval) = (cx.now(), cx.params.gossip_interval);
-        let window = own.window(&cx.params.limits).div_ceil(if self.streams == 0 { STREAMS_MAX } else { self.streams });
         let published = own.last.saturating_sub(self.polled_after.0);
-        if published > window / POLLS_PER_WINDOW {
+        if published > self.congestion.window / POLLS_PER_WINDOW {
             let all = published + cx.counters.rumors_new - self.polled_after.1;
             self.streams = (all - published / 8).div_ceil(published).clamp(self.streams / 2, STREAMS_MAX);
+            self.congestion.step(own, own.window(&cx.params.limits).div_ceil(self.streams));
             self.polled_after = (own.last, cx.counters.rumors_new);
             self.choose_followers(cx, members);
-            self.poll(cx, members, own, |_| true);
+            self.poll(cx, members, own, |_, _| true);
         }
-        let at_risk = own.last.saturating_sub(window);
-        let waits_for = |follower: &Follower| {
-            follower.complete < at_risk
-                && follower.silent_since.is_none_or(|at| now.since(at) < interval * SILENT_INTERVALS)
-        };
-        if self.recently_behind(cx).is_none() {
-            self.last_in_step = own.last;
-        }
-        if self.last_in_step >= at_risk && !self.followers.iter().any(waits_for) || !own.keeps(cx, at_risk) {
+        let at_risk = own.last.saturating_sub(self.congestion.window);
+        let waits_for =
+            |cx: &Context, follower: &Follower| follower.complete < at_risk && follower.is_awaited(cx, members);
+        if !self.followers.iter().any(|it| waits_for(cx, it)) || !own.keeps(cx, at_risk) {
             return None;
         }
+        self.congestion.has_waited = true;
         let pause = interval / POLLS_PER_INTERVAL;
         if now.since(self.polled_at) >= pause {
             self.poll(cx, members, own, waits_for);
@@ -141,10 +171,19 @@ impl Pacing {
         self.followers.extend(chosen[..found].iter().map(new));
     }
 
-    fn poll(&mut self, cx: &mut Context, members: &Members, own: OwnStream<'_>, is_asked: impl Fn(&Follower) -> bool) {
+    fn poll(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        own: OwnStream<'_>,
+        is_asked: impl Fn(&Context, &Follower) -> bool,
+    ) {
         let message = Message::StreamWants { origin: own.origin, base: own.last + POLL_AHEAD, which: 1 };
         self.polled_at = cx.now();
-        for follower in self.followers.iter_mut().filter(|follower| is_asked(follower)) {
+        for follower in &mut self.followers {
+            if !is_asked(cx, follower) {
+                continue;
+            }
             follower.silent_since.get_or_insert(cx.now());
             if members.roster.is_up(follower.slot) {
                 let _or_next_time = cx.try_push(members.table.outgoing(follower.slot, message));

@@ -39,6 +39,7 @@ impl Rumors {
     /// - The sender is not in the member table.
     /// - This node has just joined, and is still learning which rumors were published before.
     /// - The rest of the section might not fit into the store without wrapping around one of its ring buffers.
+    /// - It might evict a rumor that gets a second chance.
     /// - The origin is not in the table of origins, or has this node's id.
     /// - The rumor is not the next in its origin's sequence, or an earlier rumor of the origin is missing.
     /// - The payload is empty or too long, or the hop count has reached 255.

@@ -18,6 +18,7 @@ use crate::rumors::delivery::emit_rumor;
 use crate::rumors::origins::{Origin, Origins, SequenceWindow};
 use crate::rumors::publish::payload_max;
 use crate::rumors::spread::routes::{Route, has_fixed_links, stream_pause_max};
+use crate::rumors::store::evict::may_be_renewed;
 use crate::rumors::store::{NewRumor, Room};
 use crate::types::{Class, Instant, NodeId, Span};
 use crate::wire::{RawRumor, RumorView, Rumors as RumorSection};
@@ -90,9 +91,14 @@ impl Rumors {
     }
 
     /// Whether these rumors can be stored as one batch, without wrapping around either ring buffer of the store.
+    /// A second chance for an old rumor would move the place of the batch, so none may be due.
     fn has_room_for_run(&self, rumors: &RumorSection<'_>) -> bool {
         let (count_max, bytes_max) = self.store.run_max();
-        rumors.len_max().min(RUN_MAX) <= count_max && rumors.bytes() <= bytes_max
+        let (count, bytes) = (rumors.len_max().min(RUN_MAX), rumors.bytes());
+        let has_candidates = self.published.is_some() || self.releases.held() > 0;
+        count <= count_max
+            && bytes <= bytes_max
+            && !(has_candidates && self.store.displaced_by(count, bytes).any(|rumor| may_be_renewed(self, rumor)))
     }
 
     /// Notes the rumors in the records of their origins.
@@ -128,7 +134,7 @@ impl Rumors {
     fn evict_for_run(&mut self, cx: &mut Context, members: &Members, count: usize, bytes: usize) -> Room {
         let (next_pushed, is_gossiping) = (self.push_queue.oldest().unwrap_or(NONE), !self.gossip_queue.is_empty());
         self.store.pop_for(count, |index, entry| {
-            if entry.held || index == next_pushed || is_gossiping && self.gossip_queue.status(index).is_some() {
+            if index == next_pushed || is_gossiping && self.gossip_queue.status(index).is_some() {
                 return false;
             }
             self.origins.get_mut(entry.origin).note_eviction(entry.sequence);

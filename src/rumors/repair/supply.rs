@@ -9,7 +9,6 @@ use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest};
 use crate::rumors::messages::rumor_start::RawRumorStartRequest;
-use crate::rumors::publish::pacing::POLL_AHEAD;
 use crate::types::{DropReason, Instant};
 use crate::wire::{Kind, RawDigest, RawRumor, RawRumorIds, RumorIds, SECTION_HEADER, Writer};
 
@@ -143,10 +142,7 @@ impl Rumors {
         debug_assert_eq!(left, 0, "each rumor was written, is not available or is too long");
         if lacking != 0 {
             // Write the digest after the rumors. In front of them, it might leave no room for the longest rumor.
-            let (mut digest, window) = (self.digest_of_first(cx, origin), &self.origins.get(origin).window);
-            if base >= window.highest() + POLL_AHEAD / 2 && self.pacing.is_busy(cx, origin, window.has_gap()) {
-                digest.kept = 0;
-            }
+            let digest = self.digest_of_first(cx, origin);
             if !writer.push(Kind::RumorDigests, &RawDigest::new(&digest)) {
                 return lacking;
             }

@@ -8,7 +8,7 @@
 //! Rumors are removed in the order of their serial numbers, so a search ends at the first number below that of the
 //! oldest rumor, and cells never have to be cleared.
 
-mod evict;
+pub(super) mod evict;
 mod send_record;
 
 use crate::bounded::{MemberSlot, NONE, OriginSlot, boxed_slice};
@@ -121,7 +121,7 @@ const CELLS_PER_RUMOR: usize = 2;
 /// The number of entries that are initialized at once. They fill about one page of memory.
 const ENTRIES_AT_ONCE: usize = 64;
 
-/// The retained rumors, in the order of their arrival.
+/// The retained rumors, in the order of their arrival or [renewal](Self::renew_oldest).
 #[derive(Debug)]
 pub struct RumorStore {
     /// A ring of entries. Memory for `capacity` rumors is allocated at the start. The operating system provides a page
@@ -293,6 +293,15 @@ impl RumorStore {
         }
     }
 
+    /// Returns the rumors that must go for a batch of `count` rumors with `bytes` bytes, within [`Self::run_max`].
+    pub fn displaced_by(&self, count: usize, bytes: usize) -> impl Iterator<Item = &RetainedRumor> {
+        let excess = (self.len + count).saturating_sub(self.capacity);
+        (0..self.len).map_while(move |nth| {
+            let entry = &self.entries[self.wrapped(self.oldest + nth)];
+            (nth < excess || (self.head..=self.head + bytes).contains(&(entry.offset as usize))).then_some(entry)
+        })
+    }
+
     /// Removes the oldest rumors until there are free entries for `count` more, or until `removes` returns `false` for
     /// the index and the entry of a rumor.
     pub fn pop_for(&mut self, count: usize, mut removes: impl FnMut(u32, &RetainedRumor) -> bool) {
@@ -302,8 +311,7 @@ impl RumorStore {
         (self.oldest, self.len) = (self.wrapped(oldest + removed), self.len - removed);
     }
 
-    /// Returns an offset at which `len` contiguous bytes are free. The newest payload never ends where the
-    /// oldest begins, because a full ring would then look like an empty one.
+    /// Returns an offset at which `len` contiguous bytes are free, and at least one more before the oldest payload.
     fn room_at(&self, len: usize) -> Option<usize> {
         if self.len == 0 {
             return (len <= self.bytes.len()).then_some(0);
@@ -324,6 +332,24 @@ impl RumorStore {
             self.oldest = self.wrapped(self.oldest + 1);
             self.len -= 1;
         }
+    }
+
+    /// Makes the oldest rumor the newest, and returns its new index.
+    pub fn renew_oldest(&mut self) -> u32 {
+        let entry = self.entries[self.oldest];
+        let (from, len) = (entry.offset as usize, usize::from(entry.len).max(1));
+        self.pop();
+        // Without other room, the payload is the first in the ring of bytes, and stays there.
+        let (index, offset) = (self.wrapped(self.oldest + self.len), self.room_at(len).unwrap_or(from));
+        if self.entries.len() <= index {
+            self.use_entries(index + 1);
+        }
+        self.bytes.copy_within(from..from + len, offset);
+        let cell = &mut self.cells[cell_of(entry.origin, entry.sequence, self.cells.len())];
+        let next_older = core::mem::replace(cell, self.next_number);
+        self.entries[index] = RetainedRumor { offset: offset as u32, next_older, ..entry };
+        self.note_pushed(1, offset + len);
+        index as u32
     }
 
     /// Stores a rumor that is not in the store yet, in the room that [`RumorStore::room_for`] has just returned.
@@ -365,10 +391,6 @@ impl RumorStore {
     /// Notes that `count` rumors were stored, whose payloads end at the offset `head`.
     fn note_pushed(&mut self, count: usize, head: usize) {
         (self.head, self.len, self.next_number) = (head, self.len + count, self.next_number.wrapping_add(count as u32));
-        debug_assert!(
-            self.len == count || self.head != self.entries[self.oldest].offset as usize,
-            "a full ring would look like an empty one"
-        );
     }
 
     /// Initializes at least the first `len` entries. Their memory was allocated at the start.
@@ -400,13 +422,18 @@ mod tests {
     fn agrees_with_a_queue(mut store: RumorStore, rumors: usize, origins: u32, step: u64, longest: u32) -> u32 {
         let mut rng = Rng::from_seed(6);
         let mut model: VecDeque<(u32, u64, u32, Vec<u8>)> = VecDeque::new();
-        let mut full_of_bytes = 0;
+        let (mut full_of_bytes, mut evicted) = (0, (0, 0));
         for n in 1..10_000_u64 {
             let payload: Vec<u8> = (0..rng.below(longest)).map(|i| (n as u8).wrapping_add(i as u8)).collect();
             while store.room_for(payload.len()).is_none() {
                 full_of_bytes += u32::from((store.len() as usize) < rumors);
-                store.pop();
-                model.pop_front();
+                let (origin, sequence, _, payload) = model.pop_front().expect("a rumor takes the room");
+                if rng.below(3) == 0 {
+                    model.push_back((origin, sequence, store.renew_oldest(), payload));
+                } else {
+                    store.pop();
+                    evicted = (origin, sequence);
+                }
             }
             let (origin, sequence) = (rng.below(origins), n * step);
             let draft = NewRumor {
@@ -432,7 +459,7 @@ mod tests {
                     (*origin, *sequence, &payload[..])
                 );
             }
-            assert!((0..origins).all(|origin| store.find(OriginSlot::new(origin), model[0].1 - step).is_none()));
+            assert_eq!(store.find(OriginSlot::new(evicted.0), evicted.1), None);
             let held = (0..rumors as u32).filter(|index| store.holds(*index));
             assert_eq!(held.count(), model.len(), "no removed rumor is left at its index");
         }
