@@ -106,7 +106,7 @@
 //! - [`folder`]: the files in which a node survives a restart.
 //!
 //! # Reading the source
-//! `ARCHITECTURE.md` has a map of the code, a glossary and the reasons for its design. Begin with `node/receive` and
+//! `ARCHITECTURE.md` has a map of the code, a glossary and the reasons for its design. Begin with `node/receive.rs` and
 //! `node/transmit`, the paths of a datagram. They connect the components of the protocol, which have one folder each:
 //! `members`, `rumors`, `state`, `fences`, `averaging` and `questions`.
 //!

@@ -1,5 +1,8 @@
 //! The capacities of a node. All memory for them is allocated when the node starts.
+//!
+//! The upper bounds of other parameters are here too, because they are the capacities of lists of fixed size.
 
+use crate::bounded::TRANSMISSIONS_MAX;
 use crate::types::{ConfigError, in_range};
 use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM};
 
@@ -216,6 +219,75 @@ impl Limits {
         Ok(())
     }
 }
+
+/// The greatest length of a question's payload and of an answer, in bytes.
+pub const QUESTION_PAYLOAD_MAX: usize = 64 << 10;
+
+/// The room that a node has for [questions](crate::Question). See [`Params::with_questions`](crate::Params::with_questions).
+///
+/// These limits may differ between members. Topics that begin with `bruit.` do not count: they have room of their own.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct QuestionLimits {
+    /// The number of this node's own questions that can be open at once: 1 to 4,096; by default 128.
+    pub asked: u32,
+    /// The number of members whose answers this node can await at once: 16 to 1,048,576; by default 1,024. A question to
+    /// more members asks the others as the first ones answer.
+    pub awaited: u32,
+    /// The number of questions that this node can be answering at once: 2 to 4,096; by default 128. One topic can have
+    /// half of them.
+    pub handled: u32,
+    /// The number of topics that this node can answer: 1 to 1,024; by default 32.
+    pub topics: u32,
+    /// The size of each of three buffers: for questions that are being sent, for answers that are being sent, and for
+    /// payloads that are arriving. 64 KiB to 1 GiB; by default 80 KiB.
+    pub bytes: u32,
+}
+
+impl Default for QuestionLimits {
+    fn default() -> Self {
+        Self { asked: 128, awaited: 1_024, handled: 128, topics: 32, bytes: 80 << 10 }
+    }
+}
+
+impl QuestionLimits {
+    /// The room for the topics that begin with `bruit.`.
+    pub(crate) const RESERVED: Self = Self { asked: 16, awaited: 1_024, handled: 32, topics: 16, bytes: 66 << 10 };
+
+    /// Checks that each limit is in its range.
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        let bounds = [
+            ("questions.asked", self.asked, 1, 4_096),
+            ("questions.awaited", self.awaited, 16, 1 << 20),
+            ("questions.handled", self.handled, 2, 4_096),
+            ("questions.topics", self.topics, 1, 1_024),
+            ("questions.bytes", self.bytes, QUESTION_PAYLOAD_MAX as u64, 1 << 30),
+        ];
+        bounds.into_iter().try_for_each(|(field, got, min, max)| in_range(field, got.into(), min, max))
+    }
+}
+
+/// The maximum number of helpers that a probe asks at once: members that ping a silent target for the prober. This is
+/// the upper bound of [`Config::helpers`](crate::Config::helpers).
+pub const HELPERS_MAX: usize = 8;
+/// The upper bound of [`Config::direct_pings`](crate::Config::direct_pings), the number of pings that a probe sends to
+/// its target itself.
+pub const DIRECT_PINGS_MAX: u32 = 3;
+/// The maximum number of times that one probe asks other members to ping its target. This is the upper bound of
+/// [`Config::helper_rounds`](crate::Config::helper_rounds).
+pub const HELPER_ROUNDS_MAX: u32 = 2;
+/// The maximum number of peers to which a gossip round sends. This is the upper bound of
+/// [`Config::fanout`](crate::Config::fanout).
+pub const FANOUT_MAX: usize = 16;
+/// The maximum number of accusers that a node stores for one suspicion. The first one begins the suspicion, and the
+/// others confirm it. So [`Config::confirmations`](crate::Config::confirmations) must be lower.
+pub const ACCUSERS_MAX: usize = 8;
+
+/// The maximum number of times that an update can be sent.
+pub const SENDS_MAX: u32 = TRANSMISSIONS_MAX;
+
+/// The maximum number of peers to which a member forwards an urgent rumor at once.
+pub const DEGREE_MAX: usize = FANOUT_MAX;
 
 #[cfg(test)]
 mod tests {

@@ -4,38 +4,30 @@
 //! of range or contradict each other. The error names these values. A node only takes [`Params`], so the rest of the
 //! code relies on valid parameters.
 
-mod admit;
-mod bounds;
 mod fast_suspicion;
-mod identity;
 mod limits;
 mod params;
-mod question_limits;
-mod rule;
 mod voters;
 mod zone_links;
 
 pub use crate::wire::Mode;
-#[cfg(feature = "net")]
-pub(crate) use admit::AdmitRule;
-pub use admit::Applicant;
-pub(crate) use bounds::DEGREE_MAX;
-pub use bounds::SENDS_MAX;
-pub use bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX};
 pub use fast_suspicion::FastSuspicion;
-pub use identity::Identity;
-pub use limits::Limits;
-pub(crate) use limits::PROFILE_BYTES_MAX;
-pub use params::FastParams;
-pub use params::Params;
-pub use question_limits::{QUESTION_PAYLOAD_MAX, QuestionLimits};
-pub use rule::Rule;
+pub use limits::{
+    ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, Limits, QUESTION_PAYLOAD_MAX,
+    QuestionLimits, SENDS_MAX,
+};
+pub(crate) use limits::{DEGREE_MAX, PROFILE_BYTES_MAX};
+#[cfg(feature = "net")]
+pub(crate) use params::AdmitRule;
+pub use params::{Applicant, FastParams, Params};
 pub use voters::{SeenVoters, Standing, Voters, VotersError};
 pub use zone_links::{ZoneLink, ZoneLinks};
 
 use core::hash::{Hash, Hasher};
+use core::net::SocketAddr;
 use core::time::Duration;
 
+use crate::types::{BootId, Name};
 use crate::wire::MIN_MAX_DATAGRAM;
 
 /// The kind of network on which the cluster runs. It selects the default parameters, which follow the profiles of
@@ -546,4 +538,39 @@ impl Default for Config {
     fn default() -> Self {
         Self::new(Profile::Lan)
     }
+}
+
+/// The rule that decides when a node stops sending a rumor in gossip rounds. It applies to rumors of the classes normal
+/// and bulk. However the rule decides, a rumor is sent at most as often as [`Config::sends`](crate::Config::sends)
+/// permits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rule {
+    /// Whether only useless transmissions count towards stopping. A transmission is useless if its receiver replied
+    /// that it had the rumor already. If `false`, all transmissions count (the paper's *blind*).
+    pub feedback: bool,
+    /// Whether a node stops by chance. If `true`, it stops after each counted transmission with a probability of one in
+    /// `k`. If `false`, it stops after `k` counted transmissions (the paper's *counter*). With `feedback`, these must
+    /// be `k` useless transmissions in a row.
+    pub coin: bool,
+    /// The parameter `k` of the rule, from 1 to 63. With a larger `k`, a node sends a rumor more often.
+    pub k: u32,
+}
+
+/// The identity of a node, and the data about it that all members can read.
+#[derive(Clone, Copy, Debug)]
+pub struct Identity<'a> {
+    /// The name of the node. It must be unique in the cluster and the same at each start.
+    pub name: Name,
+    /// The label of the cluster. Datagrams of clusters with another label are dropped.
+    pub cluster: &'a str,
+    /// The address and port at which the other members reach the node.
+    pub addr: SocketAddr,
+    /// The id of this instance, which is one run of the process. Take a new one from [`BootId::random`] for each node.
+    ///
+    /// **Never use one twice**, not even after a restart: it is the nonce of the cipher if the node has keys.
+    pub boot: BootId,
+    /// The zone of the node; may be empty.
+    pub zone: &'a str,
+    /// Pairs of key and value that all members can read.
+    pub tags: &'a [(&'a str, &'a str)],
 }

@@ -1,15 +1,17 @@
 //! Validated parameters, and the checks that a configuration must pass.
 
+use core::fmt;
+use core::net::SocketAddr;
+use core::panic::AssertUnwindSafe;
 use core::time::Duration;
+use std::sync::Arc;
 
-use super::admit::{AdmitRule, Applicant};
-use super::bounds::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, SENDS_MAX};
-use super::limits::Limits;
-use super::question_limits::QuestionLimits;
-use super::rule::Rule;
+use super::limits::{
+    ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, Limits, QuestionLimits, SENDS_MAX,
+};
 use super::voters::Voters;
 use super::zone_links::ZoneLinks;
-use super::{Config, Profile, RumorStart, Sends};
+use super::{Config, Profile, Rule, RumorStart, Sends};
 use crate::seal::Sealing;
 use crate::types::{ClusterKey, ConfigError, Span, in_range};
 use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, Mode, OVERHEAD_SEALED, RUMOR_OVERHEAD};
@@ -478,10 +480,49 @@ fn check_order(c: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
+/// A node that wants to become a member, as it describes itself. See [`Params::with_admit`](crate::Params::with_admit).
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Applicant<'a> {
+    /// The name of the node.
+    pub name: &'a str,
+    /// The address that the node advertises. Its datagrams may come from another one.
+    pub addr: SocketAddr,
+    /// The zone of the node; may be empty.
+    pub zone: &'a str,
+    pub(crate) raw_tags: &'a [u8],
+}
+
+type Decide = dyn Fn(&Applicant<'_>) -> bool + Send + Sync;
+
+/// A function of the program that says whether a node may join.
+pub(crate) struct AdmitRule(AssertUnwindSafe<Arc<Decide>>);
+
+impl AdmitRule {
+    pub(crate) fn new(rule: impl Fn(&Applicant<'_>) -> bool + Send + Sync + 'static) -> Self {
+        Self(AssertUnwindSafe(Arc::new(rule)))
+    }
+
+    pub(crate) fn admits(&self, applicant: &Applicant<'_>) -> bool {
+        (self.0.0)(applicant)
+    }
+}
+
+impl Clone for AdmitRule {
+    fn clone(&self) -> Self {
+        Self(AssertUnwindSafe(Arc::clone(&self.0)))
+    }
+}
+
+impl fmt::Debug for AdmitRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AdmitRule").finish_non_exhaustive()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Profile;
 
     #[test]
     fn fences_outlast_a_probe_interval() {

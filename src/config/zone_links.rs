@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::bounds::FANOUT_MAX;
+use super::limits::FANOUT_MAX;
 use crate::types::{ConfigError, Name, Span, in_range};
 
 /// The settings for the exchange of data between two zones. A zone is a group of members that are close to each other,

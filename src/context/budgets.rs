@@ -1,12 +1,15 @@
 //! The rate limits (budgets) that several components share. A budget delays updates, rumors and state, but does not
 //! lose them: they wait for a later gossip round, or for anti-entropy.
 
-use core::net::SocketAddr;
+use core::hash::Hasher;
+use core::net::{IpAddr, SocketAddr};
+
+use siphasher::sip::SipHasher24;
 
 use super::Context;
-use super::stranger_budget::{Overspent, StrangerBudget};
 use crate::bounded::TokenBucket;
 use crate::config::Params;
+use crate::types::{Instant, Span};
 
 /// The minimum rate per second of the budgets for acks to non-members and for data from non-members, whatever the
 /// configuration says. A new member pings, writes keys and publishes rumors before all members know it.
@@ -121,5 +124,173 @@ impl Context {
     pub(crate) fn spend_on_datagram(&mut self) -> bool {
         let now = self.now;
         self.has_budget() && self.budgets.datagrams.spend(now, 1)
+    }
+}
+
+/// Each network is guaranteed the total rate divided by this number. So only a flood from more than this many networks
+/// can starve another network.
+const NETWORKS: u32 = 32;
+/// The number of counters in the count-min sketch. Each network hashes to two. With 16 flooding networks, only one in
+/// 70 other networks shares both of its counters with them.
+const COUNTERS: usize = 256;
+
+/// The reason why a non-member gets no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Overspent {
+    /// The limit for all non-members is reached, and the sender's IP network has used up its share.
+    Network,
+    /// The limit for all non-members is reached, and the reserve for IP networks within their share is used up too.
+    Total,
+}
+
+/// Rate-limits the work for *strangers*: senders that are not in the member table. There is one limit for all strangers
+/// together, and each source network (IP prefix) has a guaranteed share of it.
+///
+/// A single network may use the whole limit while no other one needs it. Once the limit is reached, only networks that
+/// have asked for little are still served. So a flood from one network does not keep the nodes of others from joining.
+///
+/// The rate limit for the work that senders outside the member table cause.
+#[derive(Debug)]
+pub struct StrangerBudget {
+    total: TokenBucket,
+    /// The number of tokens that networks within their share may borrow when `total` is empty.
+    reserve: u32,
+    networks: Networks,
+}
+
+impl StrangerBudget {
+    /// Creates a budget of `per_second` answers. `secret` keys the hash, so that nobody can find out which networks
+    /// share a counter. The cookies may use the same key, because their hash inputs are longer.
+    pub fn new(per_second: u32, secret: (u64, u64)) -> Self {
+        // The burst size is a tenth of the rate per second.
+        let burst = (per_second / 10).max(8);
+        let networks = Networks {
+            secret,
+            per_answer: Span::secs(1) / per_second * NETWORKS,
+            burst: Span::secs(1) / per_second * NETWORKS * (burst / 4).max(8),
+            used_until: Box::new([Instant::ZERO; COUNTERS]),
+        };
+        Self { total: TokenBucket::new(per_second, burst), reserve: burst, networks }
+    }
+
+    /// Counts one answer to a non-member, or returns an error if it must not be sent.
+    pub fn spend(&mut self, now: Instant, stranger: IpAddr) -> Result<(), Overspent> {
+        let has_share = self.networks.count(now, stranger);
+        if self.total.spend(now, 1) {
+            Ok(())
+        } else if !has_share {
+            Err(Overspent::Network)
+        } else if self.total.borrow(now, 1, self.reserve) {
+            Ok(())
+        } else {
+            Err(Overspent::Total)
+        }
+    }
+
+    pub const fn memory_bytes() -> usize {
+        COUNTERS * size_of::<Instant>()
+    }
+}
+
+/// The recent use by each network, in a table of fixed size. Networks whose hashes are equal share a counter.
+#[derive(Debug)]
+struct Networks {
+    secret: (u64, u64),
+    /// The time that one answer costs a network: the inverse of its guaranteed rate.
+    per_answer: Span,
+    /// The burst allowance: how far `used_until` may lie in the future.
+    burst: Span,
+    /// For each counter, the time until which its networks have used their share.
+    used_until: Box<[Instant; COUNTERS]>,
+}
+
+impl Networks {
+    /// Counts one request of a network. Returns whether the network has some of its share left.
+    ///
+    /// This is a count-min sketch with conservative update (Estan and Varghese 2002): the lower of a network's two
+    /// counters is exact unless both are shared with other networks.
+    fn count(&mut self, now: Instant, addr: IpAddr) -> bool {
+        let counters = self.counters_of(addr);
+        let [first, second] = counters.map(|counter| self.used_until[counter]);
+        let used_until = first.min(second).max(now) + self.per_answer;
+        let end_of_share = now + self.burst;
+        for counter in counters {
+            let counted = &mut self.used_until[counter];
+            *counted = (*counted).max(used_until.min(end_of_share));
+        }
+        used_until <= end_of_share
+    }
+
+    /// Returns the two counter indexes for the network of an address: its /24 (IPv4) or /48 (IPv6). These are the
+    /// longest prefixes that providers route, so an attacker seldom has many of them.
+    fn counters_of(&self, addr: IpAddr) -> [usize; 2] {
+        let mut hash = SipHasher24::new_with_keys(self.secret.0, self.secret.1);
+        match addr.to_canonical() {
+            IpAddr::V4(ip) => hash.write(&ip.octets()[..3]),
+            IpAddr::V6(ip) => hash.write(&ip.octets()[..6]),
+        }
+        let hash = hash.finish() as usize;
+        [hash % COUNTERS, hash / COUNTERS % COUNTERS]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECRET: (u64, u64) = (1, 2);
+
+    fn host(network: u8, host: u8) -> IpAddr {
+        [10, 0, network, host].into()
+    }
+
+    fn at(ms: u64) -> Instant {
+        Instant::ZERO + Span::millis(ms)
+    }
+
+    #[test]
+    fn one_network_may_use_the_whole_rate() {
+        let mut budget = StrangerBudget::new(1_000, SECRET);
+        let answered = |budget: &mut StrangerBudget, now| {
+            (0..=255).cycle().take(1_000).filter(|n| budget.spend(now, host(1, *n)).is_ok()).count()
+        };
+        assert_eq!(answered(&mut budget, at(0)), 100, "the burst");
+        let later: usize = (1..=1_000).map(|ms| answered(&mut budget, at(ms))).sum();
+        assert_eq!(later, 1_000, "the reserve is for others");
+    }
+
+    #[test]
+    fn floods_leave_a_share_for_others() {
+        for noisy in [1, 8, 24] {
+            let mut budget = StrangerBudget::new(1_000, SECRET);
+            let mut answers = 0;
+            for ms in 0..10_000 {
+                let flood = (0..noisy).flat_map(|network| [network; 4]).map(|network| host(network, 1));
+                answers += flood.filter(|addr| budget.spend(at(ms), *addr).is_ok()).count();
+                // Another network sends 20 requests a second. In the first two seconds, the noisy networks still use up
+                // their shares.
+                if ms % 50 == 49 && ms > 2_000 {
+                    assert_eq!(budget.spend(at(ms), host(200, 1)), Ok(()), "{noisy} networks, after {ms} ms");
+                    answers += 1;
+                }
+            }
+            assert!((10_000..=10_200).contains(&answers), "the limit holds for all together: {answers}");
+        }
+    }
+
+    #[test]
+    fn networks_are_told_apart_by_their_prefix() {
+        let networks = StrangerBudget::new(1_000, SECRET).networks;
+        let counters = |addr: &str| networks.counters_of(addr.parse().expect("an address"));
+        assert_eq!(counters("192.0.2.1"), counters("192.0.2.254"));
+        assert_eq!(counters("192.0.2.1"), counters("::ffff:192.0.2.1"), "a socket for both families");
+        assert_ne!(counters("192.0.2.1"), counters("192.0.3.1"));
+        assert_eq!(counters("2001:db8:1::1"), counters("2001:db8:1:ffff::1"));
+        assert_ne!(counters("2001:db8:1::1"), counters("2001:db8:2::1"));
+    }
+
+    #[test]
+    fn a_zero_rate_allows_nothing() {
+        assert!(StrangerBudget::new(0, SECRET).spend(at(5_000), host(1, 1)).is_err());
     }
 }

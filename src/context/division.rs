@@ -6,8 +6,7 @@ use core::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 
 use super::Context;
-use super::extension::Extension;
-use super::messages::Message;
+use super::messages::{Extension, Message};
 use super::timers::Timer;
 use crate::events::{Capacity, Event};
 use crate::types::{NodeId, Part};

@@ -6,46 +6,38 @@
 mod budgets;
 mod differences;
 mod division;
-mod eager_peers;
 mod event_queue;
-mod extension;
-mod implausible;
 mod messages;
 mod outbox;
 mod read_only;
-mod sender;
-mod setting_reports;
-mod stranger_budget;
+mod reports;
 mod timers;
-mod waiting_deliveries;
 
 pub(crate) use budgets::tenth_at_once;
 pub(crate) use differences::{FingerprintKind, FingerprintPair};
 pub(crate) use division::Division;
-pub(crate) use eager_peers::EagerPeers;
 pub(crate) use event_queue::Events;
-pub(crate) use extension::{Extension, QueuedExtension, SendMode};
-pub(crate) use messages::{Message, PaddedPing};
+pub(crate) use messages::{Extension, Message, PaddedPing, QueuedExtension, SendMode};
 pub(crate) use outbox::{Outbox, Outgoing, Receiver};
 pub(crate) use read_only::{NodeAccess, PhaseAccess};
-pub(crate) use sender::Sender;
-pub(crate) use setting_reports::{Named, Setting};
+pub(crate) use reports::{Named, Setting};
 pub(crate) use timers::Timer;
 
+use core::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::bounded::{Deadlines, Ring};
-use crate::config::{Limits, Params};
+use arrayvec::ArrayVec;
+
+use crate::bounded::{Deadlines, MemberSlot, Ring};
+use crate::config::{DEGREE_MAX, Limits, Params};
 use crate::events::{Event, Notice};
 use crate::life::Life;
 use crate::measure::{Counters, Histogram, NodeHistograms, Refused};
 use crate::types::{BootId, ClusterKey, Instant, Name, NodeId, Phase, Rng, Span};
-use budgets::Budgets;
+use budgets::{Budgets, StrangerBudget};
 use differences::Differences;
-use implausible::Implausible;
 use read_only::ReadOnly;
-use setting_reports::SettingNotices;
-use stranger_budget::StrangerBudget;
+use reports::{Implausible, SettingNotices};
 use timers::TimerKeys;
 
 /// The data and services that all components share. The data that only one component changes belongs to that component.
@@ -189,4 +181,23 @@ impl Me {
     pub(crate) fn accepted(&self, tag: u32) -> Option<ClusterKey> {
         if tag == self.cluster.tag() { Some(self.cluster) } else { self.also_accepted.filter(|key| key.tag() == tag) }
     }
+}
+
+/// The sender of the datagram that is being processed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sender {
+    pub addr: SocketAddr,
+    pub id: NodeId,
+    pub boot: BootId,
+    /// The slot of the sender, if the member table holds this instance of the sender.
+    pub slot: Option<MemberSlot>,
+}
+
+/// The cached peers for eager push. They are recomputed at the first use after a membership change.
+#[derive(Debug, Default)]
+pub(crate) struct EagerPeers {
+    /// The slots of the peers.
+    pub slots: ArrayVec<MemberSlot, DEGREE_MAX>,
+    /// The version of the graph for which `slots` was computed.
+    pub version: u32,
 }

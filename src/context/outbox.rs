@@ -8,9 +8,8 @@
 
 use core::net::SocketAddr;
 
-use super::Context;
 use super::messages::Message;
-use super::sender::Sender;
+use super::{Context, Sender};
 use crate::bounded::{MemberSlot, Ring};
 use crate::types::{BootId, DropReason};
 

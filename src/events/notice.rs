@@ -1,10 +1,9 @@
 //! Notices: conditions that an operator should know about, and that do not change the membership.
 
+use core::fmt;
 use core::net::SocketAddr;
 
-use super::event::MemberRef;
-use super::key::Key;
-use super::stranded::Stranded;
+use super::{Key, MemberRef};
 #[cfg(feature = "net")]
 use crate::config::Params;
 use crate::seal::KeyId;
@@ -373,5 +372,25 @@ impl Notice {
             Self::MoreRumorsLost => "more_rumors_lost",
             Self::NoticesLost { .. } => "notices_lost",
         }
+    }
+}
+
+/// How much of its cluster a [stranded](crate::Node::stranded) node sees: half of it, or less.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct Stranded {
+    /// The number of members that are up, including this node.
+    pub up: u32,
+    /// The number of members that are up or missing.
+    pub of: u32,
+    /// Whether both numbers count only the declared [voters](crate::Voters).
+    pub counts_voters: bool,
+}
+
+/// Prints the numbers, for example `1 of 5 members`.
+impl fmt::Display for Stranded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} {}", self.up, self.of, if self.counts_voters { "voters" } else { "members" })
     }
 }

@@ -5,14 +5,13 @@
 
 pub use crate::config::{FastParams, SENDS_MAX};
 pub use crate::members::CLAIMS_BURST;
-pub use crate::members::join::walk_progress::MEMBER_LIST_END;
-pub use crate::members::probes::phase::{FIXED_PHASE_ONE_IN, TOLERANCE_PART};
-pub use crate::members::probes::ping_margin::MARGIN_MIN_PART;
+pub use crate::members::join::walk::MEMBER_LIST_END;
 pub use crate::members::probes::ring_watch::RANDOM_ONE_IN;
+pub use crate::members::probes::timing::{FIXED_PHASE_ONE_IN, MARGIN_MIN_PART, TOLERANCE_PART};
 pub use crate::members::suspicion::records::timeout as suspicion_timeout;
-pub use crate::members::suspicion::verdicts::{ONE_ACCUSER_AFTER, TWO_ACCUSERS_FROM};
+pub use crate::members::suspicion::{ONE_ACCUSER_AFTER, TWO_ACCUSERS_FROM};
 pub use crate::members::table::MemberEntry;
-pub use crate::members::updates::precedence::supersedes;
+pub use crate::members::updates::apply::supersedes;
 pub use crate::members::updates::spread::Spread;
 pub use crate::net::view::follower::Follower;
 pub use crate::net::view::is_reserved;

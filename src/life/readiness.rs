@@ -5,7 +5,7 @@
 //! a new cluster or after a restart of all, it is ready when it has all state of every member that is up. For that it
 //! makes a [`Tour`]. No wait makes a node ready by running out, except that of a *founder*: a node that has started a
 //! cluster of its own cannot know whether its cluster exists already, so it gives former members time to find it
-//! (`members/repair/greetings.rs`).
+//! (`members/repair/reconnect.rs`).
 //!
 //! `Node::is_ready` also demands that the node has the cluster's key, and `Handle::is_ready` that it knows where rumors
 //! begin. The times here are multiples of `revive_interval`, which is called `interval`.

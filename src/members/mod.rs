@@ -2,7 +2,7 @@
 //! with the refinements of Lifeguard (Dadgar, Phillips, Currey, DSN-W 2018) and some of bruit's own.
 //!
 //! [`Members`] holds the mechanisms. Those in `join`, `names`, `admission`, `leave`, `repair`, `paths` and `sealing` own
-//! their data, and read the table as an argument. A file `connect.rs` has the steps that involve several of them.
+//! their data, and read the table as an argument. Beside each are the methods of `Members` that connect it to the others.
 //! Probes, suspicion, updates and zones depend on each other, and are mostly methods of `Members`.
 //! Other components can read the members, but not change them.
 //!
@@ -12,9 +12,11 @@
 //! - A member is *up* if it is alive or suspected, and *down* if it is dead or has left.
 //! - A *claim* states a member's state and incarnation. A *profile* is a claim with address, name, zone and tags.
 //! - The *settle time* is the time in which an update reaches all members: [`Members::settle_time`].
-//! - Members are *near* or *far*, depending on their [zones](zones::table).
+//! - Members are *near* or *far*, depending on their [zones](zones).
 
+pub(crate) mod absences;
 pub(crate) mod admission;
+mod introductions;
 pub(crate) mod join;
 pub(crate) mod leave;
 pub(crate) mod messages;
@@ -29,50 +31,41 @@ pub(crate) mod table;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod updates;
-mod whois;
 pub(crate) mod zones;
 
 pub(crate) use table::LOCAL_SLOT;
 pub use table::{MemberView, TagKey, Tags, TagsError};
-pub use zones::view::ZoneView;
-pub use zones::zone::ZoneTraffic;
+pub use zones::zone::{ZoneTraffic, ZoneView};
 
 use crate::bounded::{MemberSlot, SlotSet};
 use crate::config::Params;
 use crate::context::{Context, PhaseAccess};
 use crate::types::{Instant, Phase, Span};
-use admission::applicants::Refusals;
-use admission::check::Admission;
-use join::progress::Joining;
+use absences::Absences;
+use admission::{Admission, Refusals};
+use join::Joining;
 use join::targets::JoinTargets;
-use leave::absences::Absences;
-use leave::farewell::Farewell;
-use paths::length_search::Paths;
+use leave::Farewell;
+use paths::mtu::Paths;
 use paths::reachability::ReachabilityChecks;
 use probes::fast_watch::FastWatch;
 use probes::in_flight::Probes;
-use probes::phase::ProbePhase;
-use probes::ping_margin::PingMargin;
-use probes::relays::Relays;
-use repair::anti_entropy::Repair;
-use repair::greetings::Greetings;
-use repair::listings::ProfileExchange;
-use repair::reconnect::Reconnect;
+use probes::indirect::Relays;
+use probes::timing::{PingMargin, ProbePhase};
+use repair::anti_entropy::{ProfileExchange, Repair};
+use repair::reconnect::{Greetings, Reconnect};
 use sealing::Sealer;
 use sealing::unopened::Unopened;
-use suspicion::health::Health;
-use suspicion::pauses::Pauses;
+use suspicion::health::{Health, Pauses};
 use suspicion::records::Suspicions;
 use sweeps::Sweeps;
 use table::missing::MissingMembers;
 use table::{Changes, Fingerprint, ForgottenMembers, Roster, Table};
 use updates::apply::ClusterTiming;
-use updates::eager_push::{PendingPush, PushGraph};
-use updates::fast_push::FastPush;
+use updates::eager_push::{FastPush, PendingPush, PushGraph};
 use updates::queue::UpdateQueue;
 use updates::spread::Spread;
-use zones::table::Zones;
-use zones::topology::Topology;
+use zones::{Topology, Zones};
 
 #[cfg(feature = "sim-hooks")]
 use crate::context::Timer;

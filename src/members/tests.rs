@@ -9,8 +9,7 @@ use crate::context::{Context, Me, NodeAccess, Outgoing, Sender};
 use crate::members::Members;
 use crate::members::table::{LOCAL_SLOT, Roster, Table};
 use crate::members::updates::apply::UpdateSource;
-use crate::members::zones::table::Zones;
-use crate::members::zones::topology::Topology;
+use crate::members::zones::{Topology, Zones};
 use crate::types::{BootId, ClusterKey, Incarnation, Instant, Name, NodeId, Phase, Rng, Span};
 use crate::wire::{Claim, Cookie, Profile, SeedStatus, State};
 

@@ -11,10 +11,9 @@ mod changes;
 pub mod extensions;
 mod lifecycle;
 mod receive;
-mod reminders;
 mod snapshots;
 mod timers;
-mod transmit;
+pub(crate) mod transmit;
 
 pub use crate::life::handover::Handover;
 #[cfg(feature = "net")]
@@ -25,7 +24,6 @@ pub use snapshots::write::SnapshotPart;
 use core::net::SocketAddr;
 use std::sync::Arc;
 
-use self::reminders::Reminders;
 use crate::averaging::rounds::Averaging;
 use crate::bounded::MemberSlot;
 use crate::config::{Identity, Params};
@@ -34,15 +32,15 @@ use crate::events::{Event, Notice};
 use crate::fences::Fences;
 use crate::life::Life;
 use crate::members::Members;
-use crate::members::join::cookie::CookieIssuer;
-use crate::members::suspicion::cut_off::CutOff;
+use crate::members::join::hellos::CookieIssuer;
+use crate::members::suspicion::isolation::CutOff;
 use crate::questions::Questions;
 use crate::rumors::{Closing, Order, Publication, Rumors};
 use crate::seal::SealDrops;
 use crate::state::{SharedWrite, Stamp, States, Write};
-use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Refusal, Rng, Topic};
+use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Phase, Refusal, Rng, Span, Topic};
 use snapshots::Snapshots;
-use transmit::recent::RecentReceivers;
+use transmit::RecentReceivers;
 
 /// An input of a node: a datagram, a timeout or a command.
 #[derive(Clone, Copy, Debug)]
@@ -439,6 +437,46 @@ impl Node {
     fn with_fences(&mut self, call: impl FnOnce(&mut Fences, &mut Context, &Members)) {
         if let Some(fences) = &mut self.fences {
             call(fences, &mut self.cx, &self.members);
+        }
+    }
+}
+
+/// A node that is idle for this long reports it.
+const JOIN_WITHIN: Span = Span::secs(1);
+
+/// The calls that the node still expects. The default expects none.
+#[derive(Clone, Copy, Debug, Default)]
+struct Reminders {
+    /// The time at which an idle node reports that it was not told to join.
+    join_by: Option<Instant>,
+    lacks_secret: bool,
+}
+
+impl Reminders {
+    /// Expects a secret and a join.
+    fn new(now: Instant) -> Self {
+        Self { join_by: Some(now + JOIN_WITHIN), lacks_secret: true }
+    }
+
+    const fn note_secret(&mut self) {
+        self.lacks_secret = false;
+    }
+
+    /// Returns the time at which a tick is needed. An idle node has no timer, so its loop would sleep for ever.
+    fn due(&self, cx: &Context) -> Option<Instant> {
+        self.join_by.filter(|_| cx.phase() == Phase::Idle)
+    }
+
+    fn on_tick(&mut self, cx: &mut Context) {
+        if self.due(cx).is_some_and(|due| due <= cx.now()) {
+            self.join_by = None;
+            cx.notify(Notice::JoinMissing);
+        }
+    }
+
+    fn on_join(&mut self, cx: &mut Context) {
+        if core::mem::take(&mut self.lacks_secret) {
+            cx.notify(Notice::SecretMissing);
         }
     }
 }

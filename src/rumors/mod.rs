@@ -39,7 +39,7 @@ pub(crate) use spread::speedup::Speedup;
 use crate::bounded::{Deadlines, MemberSlot, OriginSlot, Ring, TokenBucket, TransmitQueue};
 use crate::config::{Limits, Params};
 use crate::context::tenth_at_once;
-use crate::members::zones::repair_lottery::RepairLottery;
+use crate::members::zones::link_budget::RepairLottery;
 use crate::types::{Class, Instant, RumorId, Span};
 use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
 use delivery::releases::Releases;

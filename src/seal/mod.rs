@@ -39,8 +39,6 @@
 //! what sealing protects from, and what it does not. `docs/wire.md` specifies the format of sealed datagrams.
 
 mod cipher;
-mod default_path;
-mod evicted;
 mod key;
 #[cfg(feature = "seal")]
 pub mod key_text;
@@ -50,8 +48,7 @@ mod window;
 
 pub(crate) use cipher::Nonce;
 pub use cipher::{Cipher, TAG_LEN};
-pub use default_path::default_key_path;
-pub use key::{Key, KeyId};
+pub use key::{Key, KeyId, default_key_path};
 pub use keyring::{KEYS_MAX, Keyring, KeyringError, Sealing};
 pub use removal::KeyFingerprint;
 pub(crate) use window::{Arrival, Verdict, Windows};

@@ -65,7 +65,7 @@ use crate::bounded::{CompactTimers, EntrySlot, LogSlot, Marks, boxed_slice};
 use crate::config::{Limits, Sends};
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::measure::Histogram;
-use crate::members::zones::repair_lottery::RepairLottery;
+use crate::members::zones::link_budget::RepairLottery;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::types::Instant;
 use crate::wire::StateWant;

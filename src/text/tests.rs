@@ -4,7 +4,7 @@ use core::fmt;
 use core::str::FromStr;
 
 use super::events::Severity;
-use super::name::NameError;
+use super::values::NameError;
 use crate::config::{Rule, RumorStart, Sends};
 use crate::events::Key;
 use crate::proposals::ProposalOutcome;

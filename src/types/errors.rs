@@ -3,9 +3,7 @@
 
 use core::fmt;
 
-use super::class::Class;
-use super::closed_enum::closed_enum;
-use super::merge_rule::MergeRule;
+use super::enums::{Class, MergeRule, closed_enum};
 
 closed_enum! {
     /// The reason for which a datagram was dropped. The cause lies with its sender or the network, so a drop is counted

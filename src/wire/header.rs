@@ -1,4 +1,4 @@
-//! The datagram header, its extension for introductions, and the checksum.
+//! The frame of a datagram: the header, its extension for introductions, and the checksum or the seal.
 //!
 //! ```text
 //!  0  magic u8 = 0xb7        12  sender's boot id, low half u32      36  [INTRO] sender's boot id, high half u32
@@ -13,12 +13,25 @@
 //! The event loop is 0 unless the receiver has several, and another one than the first shall get the datagram.
 //! Fields marked INTRO are present only if bit 0 of the flags is set. The suite says how datagrams are protected. In
 //! suite 0, there is a checksum and no encryption, and the key id is 0. In suite 1, the sections are encrypted, and a
-//! tag is in the place of the checksum (`sealed.rs`).
+//! tag is in the place of the checksum (see below).
 //!
 //! The checksum's seed covers values that both sides know and that are not sent in full: the cluster key, both boot ids
 //! and the high half of the packet counter. Each instance of a node (one run of a process under its name) has its own
 //! boot id. So a datagram for another instance of the receiver, from another instance of the sender or from another
 //! cluster fails the checksum, even if the short tags in the header happen to match.
+//!
+//! A sealed datagram (suite 1) has its sections encrypted, and a tag in place of the checksum:
+//!
+//! ```text
+//!  0                36          44                              len-16     len
+//!  +----------------+-----------+---------+---------+- - - - - -+----------+
+//!  | header         | extension | section | section |           | tag      |
+//!  +----------------+-----------+---------+---------+- - - - - -+----------+
+//!    authenticated                encrypted and authenticated
+//! ```
+//! The key says which cipher is used. The nonce is the sender's boot id and its whole packet counter. The boot id is
+//! random and the counter never repeats, so one key serves all senders. The tag also covers the cluster key and the
+//! receiver's boot id, which both sides know and nobody sends in full.
 
 use core::mem::{offset_of, size_of};
 
@@ -26,7 +39,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zerocopy::little_endian::{U16, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use crate::seal::{KeyId, TAG_LEN};
+use crate::seal::{Key, KeyId, Nonce, TAG_LEN};
 use crate::types::{BootId, ClusterKey, DropReason, NodeId};
 
 /// The first byte of every datagram.
@@ -189,7 +202,7 @@ pub struct Datagram<'a> {
     /// The header.
     pub header: Header,
     pub(super) bytes: &'a [u8],
-    pub(super) body_at: usize,
+    body_at: usize,
     /// The id of the key that has sealed the datagram; `None` if it is not sealed.
     sealed_by: Option<KeyId>,
     /// The index of the receiver's event loop that shall get the datagram.
@@ -281,7 +294,7 @@ pub(super) const fn check_len(sealed_by: Option<KeyId>) -> usize {
 }
 
 /// Returns the node id of the sender, and the low half of its packet counter, from bytes that begin with a whole header.
-pub(super) fn sender_and_counter(bytes: &[u8]) -> (NodeId, u32) {
+fn sender_and_counter(bytes: &[u8]) -> (NodeId, u32) {
     let header = RawHeader::ref_from_prefix(bytes);
     header.map_or((NodeId::from_u64(0), 0), |(raw, _)| (NodeId::from_u64(raw.sender.get()), raw.counter.get()))
 }
@@ -340,4 +353,68 @@ pub(super) fn add_checksum(buf: &mut [u8], len: usize, seed: u64) -> usize {
     let check = xxh3_64_with_seed(&buf[..len], seed);
     buf[len..len + CHECK].copy_from_slice(&check.to_le_bytes());
     len + CHECK
+}
+
+/// The bytes that the tag covers although they are not encrypted. The datagram contains the cluster key and the
+/// receiver's boot id only in part.
+// The zeros at the end save time: AEGIS-128L works on blocks of 32 bytes, and first copies a block that is not full.
+#[derive(IntoBytes, Immutable, Unaligned)]
+#[repr(C)]
+struct Context {
+    cluster: U64,
+    /// The receiver's boot id, or 0 if any instance may accept the datagram.
+    receiver: U64,
+    header: [u8; HEADER],
+    /// The extension of the header, or zeros if it has none.
+    intro: [u8; INTRO],
+    zeros: [u8; 4],
+}
+
+const _: () = assert!(size_of::<Context>() == 64);
+
+/// Returns the inputs of the cipher besides the key and the sections. `header` must be whole.
+fn inputs(header: &[u8], binding: &Binding) -> (Nonce, Context) {
+    let (sender, counter) = sender_and_counter(header);
+    let nonce = Nonce {
+        boot: binding.sender.as_u64(),
+        counter: u64::from(binding.counter_high) << 32 | u64::from(counter),
+        sender: sender.as_u64(),
+    };
+    let (header, intro) = header.split_first_chunk().unwrap_or((&[0; HEADER], &[]));
+    let context = Context {
+        cluster: binding.cluster.as_u64().into(),
+        receiver: binding.receiver.map_or(0, BootId::as_u64).into(),
+        header: *header,
+        intro: intro.first_chunk().copied().unwrap_or_default(),
+        zeros: [0; 4],
+    };
+    (nonce, context)
+}
+
+/// Encrypts the sections of the datagram `buf[..len]`, which begin after `header` bytes, and appends the tag. Returns
+/// the total length.
+pub(super) fn seal(buf: &mut [u8], (header, len): (usize, usize), binding: &Binding, key: &Key) -> usize {
+    let (header, rest) = buf.split_at_mut(header);
+    let (sections, rest) = rest.split_at_mut(len - header.len());
+    let (nonce, context) = inputs(header, binding);
+    let tag = key.seal(&nonce, context.as_bytes(), sections);
+    rest[..TAG_LEN].copy_from_slice(&tag);
+    len + TAG_LEN
+}
+
+impl Datagram<'_> {
+    /// Checks the tag of a sealed datagram, and decrypts its sections into `room`. Returns them, or `None` if the
+    /// datagram was not sealed with this key and binding. [`Sections::check`](super::sections::Sections::check) reads them.
+    ///
+    /// # Panics
+    /// If `room` is shorter than the datagram.
+    #[must_use]
+    pub fn unseal<'r>(&self, binding: &Binding, key: &Key, room: &'r mut [u8]) -> Option<&'r [u8]> {
+        let (covered, tag) = self.bytes.split_last_chunk::<TAG_LEN>()?;
+        let (header, encrypted) = covered.split_at_checked(self.body_at)?;
+        let (nonce, context) = inputs(header, binding);
+        let sections = &mut room[..encrypted.len()];
+        sections.copy_from_slice(encrypted);
+        key.open(&nonce, context.as_bytes(), sections, tag).then_some(sections)
+    }
 }

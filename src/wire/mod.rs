@@ -18,60 +18,42 @@
 //!
 //! The order of checks is part of the format: length, magic, version, suite, flags, cluster, sender, receiver,
 //! checksum, the structure of *all* sections, and only then their meaning. No section of a datagram that fails one of
-//! these checks is processed. A datagram can be sealed (`sealed.rs`). Then its sections are encrypted, and a tag is in
+//! these checks is processed. A datagram can be sealed (`header.rs`). Then its sections are encrypted, and a tag is in
 //! the place of the checksum.
 
-mod addr;
+pub(crate) mod fields;
 mod header;
-mod sealed;
-mod sections;
+pub(crate) mod sections;
 
-pub use addr::RawAddr;
-pub(crate) use addr::usable;
+pub(crate) use fields::usable;
+pub use fields::{RawAddr, RawSequence};
 #[cfg(feature = "net")]
 pub(crate) use header::EVENT_LOOP_AT;
 pub use header::{
     Binding, Datagram, FLAG_BOUND, FLAG_INTRO, Header, MAGIC, OVERHEAD, OVERHEAD_INTRO, OVERHEAD_SEALED, SUITE_PLAIN,
     SUITE_SEALED, VERSION,
 };
-pub(crate) use sections::CheckExtension;
 pub use sections::averages::{Flows, RawAverages, RawFlow};
-pub(crate) use sections::body::{Body, Record, head_and_records};
-pub use sections::members::ack::RawAck;
-pub use sections::members::claims::{Claim, RawClaim, State};
-pub use sections::members::cookie::{Cookie, Held, RawCookie, SeedStatus};
-pub use sections::members::hello::{Hello, RawHello};
-pub use sections::members::leave::RawLeave;
-pub use sections::members::listing::{Listing, RawListing};
-pub use sections::members::nack::{NackReason, RawNack};
-pub use sections::members::page::RawPage;
-pub use sections::members::page_request::RawPageRequest;
-pub use sections::members::ping::RawPing;
-pub use sections::members::ping_request::RawPingRequest;
-pub use sections::members::profiles::{PROTOCOL, Profile, Profiles, RawProfile};
-pub use sections::members::sums::{BUCKETS, RawSums, bucket_of, bucket_range};
-pub use sections::members::want::RawWant;
-pub use sections::members::whois::RawWhois;
-pub use sections::rumors::digests::{Digest, RawDigest};
-pub use sections::rumors::ids::{RawRumorIds, RumorIds};
-pub use sections::rumors::page::{RawRumorPage, RumorPage};
-pub(crate) use sections::rumors::payloads::RumorView;
-pub use sections::rumors::payloads::{RawRumor, Rumor, Rumors};
-pub use sections::rumors::sync::RawRumorSync;
-pub use sections::sequence::RawSequence;
-pub use sections::state::entry::{Draft, KEY_MAX, Nature, STORED_KEY_MAX};
-pub(crate) use sections::state::entry::{TTL_LEN, key_hash, shared_hash};
-pub use sections::state::listing::{LogDigest, RawStateListing, StateListing, UNLISTED};
-pub use sections::state::mode::Mode;
-pub(crate) use sections::state::page::{Checks, WholePage};
-pub use sections::state::page::{RawStatePage, STATE_ENTRY_MAX, StateEntries, StateEntry, StateHead, StatePage};
-pub use sections::state::sums::{
-    RawStateSums, STATE_BUCKETS, StateBuckets, salted, state_bucket_of, state_bucket_range,
+pub use sections::join::{Cookie, Held, Hello, RawCookie, RawHello, RawPage, RawPageRequest, RawWhois, SeedStatus};
+pub use sections::member_repair::{BUCKETS, Listing, RawListing, RawSums, RawWant, bucket_of, bucket_range};
+pub use sections::probes::{NackReason, RawAck, RawLeave, RawNack, RawPing, RawPingRequest};
+pub use sections::rumor_repair::{Digest, RawDigest, RawRumorIds, RawRumorPage, RawRumorSync, RumorIds, RumorPage};
+pub(crate) use sections::rumors::RumorView;
+pub use sections::rumors::{RawRumor, Rumor, Rumors};
+pub(crate) use sections::state_page::{Checks, TTL_LEN, WholePage, key_hash, shared_hash};
+pub use sections::state_page::{
+    Draft, KEY_MAX, Nature, RawStatePage, STATE_ENTRY_MAX, STORED_KEY_MAX, StateEntries, StateEntry, StateHead,
+    StatePage,
 };
-pub use sections::state::survey::{Progress, RawSurvey, RawSurveyed, ReadyStatus};
-pub use sections::state::walk::{RawStateSpan, RawStateWalk, StatePoint};
-pub use sections::state::wants::{RawStateWant, StateWant};
+pub use sections::state_repair::{
+    LogDigest, Mode, RawStateListing, RawStateSums, RawStateWant, STATE_BUCKETS, StateBuckets, StateListing, StateWant,
+    UNLISTED, salted, state_bucket_of, state_bucket_range,
+};
+pub use sections::state_walk::{RawStateSpan, RawStateWalk, StatePoint};
+pub use sections::survey::{Progress, RawSurvey, RawSurveyed, ReadyStatus};
+pub use sections::updates::{Claim, PROTOCOL, Profile, Profiles, RawClaim, RawProfile, State};
 pub use sections::writer::Writer;
+pub(crate) use sections::{Body, CheckExtension, Record, head_and_records};
 pub use sections::{Kind, RawExtension, SECTION_HEADER, Section, Sections};
 
 /// The smallest permitted value of `max_datagram`, the setting that limits the length of datagrams. A datagram of this

@@ -1,16 +1,20 @@
-//! Joins a cluster or founds one, and answers other nodes that want to join.
+//! Sends hellos and handles their answers, decides whether to found a cluster, and answers the hellos of other nodes.
 //!
 //! A joining node sends hellos to its seeds. A member answers with a cookie, with which the node fetches the [member
 //! list](super::walk). Only then does the node become visible to the others.
 
-use core::net::SocketAddr;
+use core::hash::Hasher;
+use core::net::{IpAddr, SocketAddr};
 
-use super::progress::{JoinStep, Joining};
+use siphasher::sip::SipHasher24;
+
 use super::targets::{BACKOFF_MAX, LeadsBack, TargetKind};
-use crate::context::{Context, Timer};
+use super::{JoinStep, Joining};
+use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
-use crate::types::{Phase, Span};
-use crate::wire::{Hello, SeedStatus};
+use crate::members::table::{LOCAL_SLOT, Table};
+use crate::types::{BootId, Incarnation, Instant, Phase, Span};
+use crate::wire::{Cookie, Hello, SeedStatus};
 
 /// The number of rounds of hellos before exponential backoff begins. A member sends about as many to new seeds.
 pub(super) const EAGER_ROUNDS: u32 = 10;
@@ -26,7 +30,7 @@ const SILENCE_MAX: Span = Span::secs(3_600);
 
 impl Joining {
     /// Sends a hello to `addr`, if it is a [join target](super::targets).
-    pub(in crate::members) fn send_hello(&mut self, cx: &mut Context, addr: SocketAddr) {
+    pub(crate) fn send_hello(&mut self, cx: &mut Context, addr: SocketAddr) {
         match self.targets.by_addr(addr) {
             Some(target) => target.send_hello(cx),
             // The same random numbers are drawn in both cases.
@@ -81,7 +85,7 @@ impl Joining {
     }
 
     /// Permits at least two more rounds of hellos to the seeds marked `wanted`. Called at each attempt to reconnect.
-    pub(in crate::members) fn allow_more_hellos(&mut self) {
+    pub(crate) fn allow_more_hellos(&mut self) {
         self.hello_rounds = self.hello_rounds.min(EAGER_ROUNDS - 2);
     }
 
@@ -196,7 +200,7 @@ impl Joining {
 
     /// Schedules an early repeat of the unanswered hello to `to`, which has sent a replay check (a challenge) instead
     /// of an answer.
-    pub(in crate::members) fn repeat_hello(&mut self, cx: &mut Context, to: SocketAddr) {
+    pub(crate) fn repeat_hello(&mut self, cx: &mut Context, to: SocketAddr) {
         if !self.targets.awaits_cookie_from(to) || !matches!(self.step, JoinStep::Hellos { .. }) {
             return;
         }
@@ -208,7 +212,7 @@ impl Joining {
     }
 
     /// Begins frequent hellos to all seeds and to the addresses of these lost members, and to no others.
-    pub(in crate::members) fn want_seeds_and(&mut self, cx: &mut Context, lost: &[SocketAddr]) {
+    pub(crate) fn want_seeds_and(&mut self, cx: &mut Context, lost: &[SocketAddr]) {
         for addr in lost {
             self.targets.add(*addr, TargetKind::Lost);
         }
@@ -221,7 +225,7 @@ impl Joining {
     }
 
     /// Makes the address of a lost member a join target, and sends it a hello. Returns `false` if there is no room.
-    pub(in crate::members) fn send_hello_to_lost(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
+    pub(crate) fn send_hello_to_lost(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
         let found = self.targets.add(addr, TargetKind::Lost).is_some();
         if found {
             self.send_hello(cx, addr);
@@ -232,10 +236,181 @@ impl Joining {
 
 impl Hello {
     /// Whether the sender of this hello wins a name conflict against the sender of `other`. A member beats a joining
-    /// node. Then the higher uptime or [rank](crate::members::names::rank) wins, and then the smaller boot id.
+    /// node. Then the higher uptime or [rank](crate::members::names) wins, and then the smaller boot id.
     pub(crate) fn outranks(&self, boot: u64, other: &Self, other_boot: u64) -> bool {
         let rank = |hello: &Self, boot: u64| (hello.joined, hello.uptime_ms, core::cmp::Reverse(boot));
         rank(self, boot) > rank(other, other_boot)
+    }
+}
+
+/// Notes the hellos of other joining nodes and the answers to the hellos of this one, and finally ends the joining.
+impl Joining {
+    /// Notes a hello that this node answers as a joining node.
+    pub(super) fn note_hello(&mut self, cx: &mut Context, table: &Table, sender: &Sender, hello: &Hello) {
+        if hello.joined {
+            return self.note_greeter(cx, table, sender.addr);
+        }
+        // A node that was restored from a snapshot already has a cluster, and founds none with another joiner.
+        if self.recall.may_found() {
+            return;
+        }
+        // The sender is joining as well, so this node may found a cluster with it.
+        let index = self.targets.add(sender.addr, TargetKind::Joiner);
+        if let Some(target) = index.and_then(|index| self.targets.get_mut(index)) {
+            (target.answer, target.joiner) = (Some((sender.id, cx.now(), SeedStatus::Joining)), Some(sender.boot));
+            // Resetting the nonce permits one more hello to this address: one in return for each received.
+            target.nonce = 0;
+        }
+        self.note_other_joiner(cx);
+    }
+
+    /// Notes the answer of a join target, and returns its address. `is_up` says whether the sender is up in the table.
+    pub(super) fn note_answer(
+        &mut self,
+        cx: &Context,
+        sender: &Sender,
+        is_up: bool,
+        cookie: &Cookie,
+    ) -> Option<SocketAddr> {
+        let target = self.targets.by_nonce(cookie.nonce)?;
+        target.nonce = 0;
+        target.answer = Some((sender.id, cx.now(), cookie.status));
+        target.unopened_at = None;
+        target.leads_back = LeadsBack::No;
+        target.wanted &= match cookie.status {
+            SeedStatus::Joined => !is_up,
+            SeedStatus::Joining => true,
+            SeedStatus::Full | SeedStatus::Taken => false,
+        };
+        let addr = target.addr;
+        self.recall.note_answer(sender, addr, cookie);
+        self.note_bearer(cx, cookie);
+        Some(addr)
+    }
+
+    /// Ends the joining, because this node becomes a member with this incarnation.
+    pub(super) fn end_joining(&mut self, cx: &mut Context, incarnation: Incarnation, is_founder: bool) {
+        self.step = JoinStep::HELLOS;
+        self.names.take_name(cx.now(), incarnation, is_founder);
+        cx.disarm(Timer::Join);
+        self.targets.retain(|target| target.kind == TargetKind::Seed);
+    }
+}
+
+/// Sends the hellos by which this node and a [namesake](crate::members::names) decide who keeps the name.
+impl Joining {
+    /// Builds this node's hello to `to`. A hello to a dead, forgotten or snapshot member has no incarnation, and so starts no
+    /// name conflict: a namesake at that address may belong to another cluster.
+    pub(crate) fn own_hello(&self, cx: &Context, table: &Table, nonce: u64, to: SocketAddr) -> Hello {
+        let is_for = |kind| self.targets.iter().any(|target| target.nonce == nonce && target.kind == kind);
+        let is_for_recalled = is_for(TargetKind::Recalled);
+        let is_for_lost = is_for_recalled || is_for(TargetKind::Lost);
+        Hello {
+            nonce,
+            incarnation: if is_for_lost { Incarnation::default() } else { table.get(LOCAL_SLOT).incarnation },
+            uptime_ms: match self.names.namesake() {
+                Some(namesake) if namesake.addr == to => self.names.own_rank(cx),
+                Some(_) | None => cx.uptime().as_millis(),
+            },
+            joined: cx.phase() == Phase::Joined || is_for_recalled,
+        }
+    }
+
+    /// Sends a hello to a namesake of this member. If it `is_new`, answers to earlier hellos do not count.
+    pub(crate) fn challenge_namesake(&mut self, cx: &mut Context, addr: SocketAddr, is_new: bool) {
+        let index = self.targets.add(addr, TargetKind::Namesake);
+        let Some(target) = index.and_then(|index| self.targets.get_mut(index)) else { return };
+        if is_new {
+            target.nonce = 0;
+        }
+        if cx.admit_stranger(addr) {
+            self.send_hello(cx, addr);
+        }
+    }
+
+    /// Begins the last step of joining, if the member list shows a namesake as up. Returns whether it does.
+    pub(crate) fn begin_checking_namesake(&mut self, cx: &mut Context) -> bool {
+        let is_asked =
+            self.names.namesake().is_some_and(|it| self.targets.add(it.addr, TargetKind::Namesake).is_some());
+        if is_asked {
+            self.step = JoinStep::CheckNamesake { until: cx.now() + cx.params.conflict_wait };
+            cx.arm(Timer::Join, cx.now());
+        }
+        is_asked
+    }
+
+    /// Sends the next hello of that step, which ends at `until`.
+    pub(crate) fn check_namesake(&mut self, cx: &mut Context, until: Instant) {
+        if let Some(namesake) = self.names.namesake() {
+            self.send_hello(cx, namesake.addr);
+        }
+        cx.arm(Timer::Join, until.min(cx.now() + cx.params.hello_interval));
+    }
+
+    /// Notes what a node that has answered a hello holds under this node's name.
+    ///
+    /// The cluster decides whether a name is free. The node that has refused this one may have been moved to another
+    /// cluster, so it gets no more hellos once a member holds no instance of the name as up.
+    fn note_bearer(&mut self, cx: &Context, cookie: &Cookie) {
+        let is_free = cookie.status == SeedStatus::Joined && !cookie.held.is_some_and(|held| held.state.is_up());
+        if cx.phase() == Phase::Joining && is_free {
+            self.targets.retain(|target| !target.is_name_holder);
+        }
+    }
+
+    /// Goes back to the first step, because the node at `by` keeps the name. `since` is set if this node was a member.
+    pub(crate) fn give_up_name(&mut self, by: SocketAddr, since: Option<Instant>) {
+        (self.step, self.started_at) = (JoinStep::HELLOS, since.unwrap_or(self.started_at));
+        self.names.give_up_name();
+        // The earlier answers of the seeds are outdated. With them, this node might found a cluster of its own.
+        self.targets.iter_mut().for_each(|target| target.answer = None);
+        self.targets.add_name_holder(by);
+    }
+}
+
+/// Stateless address validation: a non-member echoes a cookie to prove that it receives datagrams at its address.
+///
+/// Makes cookies. A cookie is the SipHash-2-4 of a non-member's address, its boot id and the present epoch, keyed with
+/// a secret of this node.
+#[derive(Clone, Copy, Debug)]
+pub struct CookieIssuer {
+    secret: (u64, u64),
+}
+
+/// Time is divided into epochs of this length. A cookie is valid in the epoch in which it was made and in the next one.
+const EPOCH: Span = Span::secs(60);
+
+impl CookieIssuer {
+    /// Creates a `CookieIssuer` that computes its cookies with this secret.
+    #[must_use]
+    pub const fn new(secret: (u64, u64)) -> Self {
+        Self { secret }
+    }
+
+    /// Returns the cookie with which a non-member proves that it receives datagrams at `addr`.
+    #[must_use]
+    pub fn make(&self, now: Instant, addr: SocketAddr, boot: BootId) -> u64 {
+        self.cookie_of_epoch(now.as_nanos() / EPOCH.as_nanos(), addr, boot)
+    }
+
+    /// Whether `cookie` was made for this address and this boot id, in the present epoch or the one before.
+    #[must_use]
+    pub fn check(&self, now: Instant, addr: SocketAddr, boot: BootId, cookie: u64) -> bool {
+        let epoch = now.as_nanos() / EPOCH.as_nanos();
+        cookie == self.cookie_of_epoch(epoch, addr, boot)
+            || epoch > 0 && cookie == self.cookie_of_epoch(epoch - 1, addr, boot)
+    }
+
+    fn cookie_of_epoch(&self, epoch: u64, addr: SocketAddr, boot: BootId) -> u64 {
+        let mut hash = SipHasher24::new_with_keys(self.secret.0, self.secret.1);
+        hash.write_u64(epoch);
+        match addr.ip() {
+            IpAddr::V4(ip) => hash.write(&ip.to_ipv6_mapped().octets()),
+            IpAddr::V6(ip) => hash.write(&ip.octets()),
+        }
+        hash.write_u16(addr.port());
+        hash.write_u64(boot.as_u64());
+        hash.finish()
     }
 }
 
@@ -273,5 +448,19 @@ mod tests {
             }
             assert_eq!(join.may_found(&fx.cx), founds, "{why}");
         }
+    }
+
+    #[test]
+    fn cookies_expire_within_two_minutes() {
+        let issuer = CookieIssuer::new((1, 2));
+        let (a, b): (SocketAddr, SocketAddr) = (([10, 0, 0, 1], 7).into(), ([10, 0, 0, 1], 8).into());
+        let boot = BootId::from_u64(9);
+        let at = |s| Instant::ZERO + Span::secs(s);
+        let cookie = issuer.make(at(30), a, boot);
+        assert!(issuer.check(at(31), a, boot, cookie) && issuer.check(at(119), a, boot, cookie));
+        assert!(!issuer.check(at(120), a, boot, cookie), "too old");
+        assert!(!issuer.check(at(31), b, boot, cookie), "another address");
+        assert!(!issuer.check(at(31), a, BootId::from_u64(8), cookie), "another instance");
+        assert!(!CookieIssuer::new((1, 3)).check(at(31), a, boot, cookie), "another node's");
     }
 }

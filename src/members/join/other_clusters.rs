@@ -14,7 +14,7 @@
 
 use core::net::SocketAddr;
 
-use super::progress::Joining;
+use super::Joining;
 use super::targets::{JoinTarget, TargetKind};
 use crate::context::{Context, Message, Sender};
 use crate::life::belonging::Acquaintance;
@@ -171,12 +171,7 @@ impl Joining {
     }
 
     /// Whether the sender is neither a seed, nor has the name of a current or former member.
-    pub(in crate::members) fn is_unrelated(
-        &self,
-        table: &Table,
-        forgotten: &ForgottenMembers,
-        sender: &Sender,
-    ) -> bool {
+    pub(crate) fn is_unrelated(&self, table: &Table, forgotten: &ForgottenMembers, sender: &Sender) -> bool {
         !self.targets.is_seed(sender.addr) && self.last_addr(table, forgotten, sender.id).is_none()
     }
 
@@ -189,12 +184,7 @@ impl Joining {
 
     /// Returns the last known state of the member with this id, even if the member was already forgotten. Returns
     /// `None` for this node itself.
-    pub(in crate::members) fn last_known(
-        &self,
-        table: &Table,
-        forgotten: &ForgottenMembers,
-        id: NodeId,
-    ) -> Option<Held> {
+    pub(crate) fn last_known(&self, table: &Table, forgotten: &ForgottenMembers, id: NodeId) -> Option<Held> {
         if let Some(slot) = table.find_other(id) {
             let member = table.get(slot);
             let (incarnation, boot, state) = (member.incarnation, member.boot, member.state);

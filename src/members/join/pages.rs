@@ -1,20 +1,28 @@
 //! Sends the list of all members page by page.
 //!
-//! A page contains the members that are up or [dead](super::deaths) in one range of the id space. The range is chosen
+//! A page contains the members that are up or dead in one range of the id space. The range is chosen
 //! so that their profiles fill the datagram. It begins and ends at a *point*: a 32-bit number that is compared with
 //! the upper half of the ids.
+//!
+//! The dead members are included, because otherwise only the processes that saw a death would know of it, and a rolling
+//! restart would hide it from the operator.
+//!
+//! On a page of the member list, the claim about a dead member has the time since the death in place of an accuser. So
+//! all nodes forget the member at the same time, however many have copied it from each other. The joining node does not
+//! count it as [missing](crate::members::table::missing), because the others may have written it off.
 
 use arrayvec::ArrayVec;
 
-use super::deaths;
-use super::progress::Joining;
-use super::walk_progress::{MEMBER_LIST_END, PAGES_AT_ONCE};
+use super::Joining;
+use super::walk::{MEMBER_LIST_END, PAGES_AT_ONCE};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
+use crate::events::Event;
 use crate::members::Members;
-use crate::members::table::Table;
-use crate::types::{DropReason, NodeId, Phase};
-use crate::wire::{Kind, RawPage, RawPageRequest, SECTION_HEADER, State, Writer};
+use crate::members::table::{Member, Roster, Table};
+use crate::members::updates::apply::{UpdateSource, accept_profile, known_before};
+use crate::types::{DropReason, NodeId, Phase, Span};
+use crate::wire::{Claim, Kind, Profile, RawPage, RawPageRequest, SECTION_HEADER, State, Writer};
 
 /// The maximum number of candidates for one page. A datagram of the default size never has room for so many profiles.
 const CANDIDATES_MAX: usize = 64;
@@ -48,8 +56,7 @@ pub(crate) fn write_page(
     writer: &mut Writer<'_>,
 ) {
     let head = size_of::<RawPage>() + SECTION_HEADER;
-    let (mut members, mut next) =
-        page(table, deaths::are_listed(roster), cursor, writer.room(Kind::Page).saturating_sub(head));
+    let (mut members, mut next) = page(table, are_listed(roster), cursor, writer.room(Kind::Page).saturating_sub(head));
     if leaves_room {
         members.retain(|member| member.point == cursor);
         next = cursor + 1;
@@ -58,7 +65,7 @@ pub(crate) fn write_page(
     cx.put(writer, Kind::Page, &RawPage::new(nonce, cursor, next, MEMBER_LIST_END));
     for Candidate { slot, .. } in members {
         let member = table.get(slot);
-        let claim = if member.state.is_up() { suspicions.claim_about(member, 0) } else { deaths::claim(cx, member) };
+        let claim = if member.state.is_up() { suspicions.claim_about(member, 0) } else { claim(cx, member) };
         let written = table.profile(slot, claim).write(writer);
         debug_assert!(written, "room was counted");
     }
@@ -158,6 +165,40 @@ impl Joining {
         }
         let left = raw.pages.min(PAGES_AT_ONCE);
         cx.answer(sender, Message::Pages { nonce: raw.nonce.get(), cursor: raw.cursor.get(), left })
+    }
+}
+
+/// So many dead members are listed even if fewer are up.
+const ALWAYS_LISTED: u32 = 64;
+
+/// Whether pages list the dead members. They do not while most of a large cluster is dead: when it restarts, the pages
+/// would exhaust the survivors' budget for strangers.
+fn are_listed(roster: &Roster) -> bool {
+    roster.dead_len() <= roster.up_count().max(ALWAYS_LISTED)
+}
+
+/// Returns the claim about a dead member for a page.
+pub(super) fn claim(cx: &Context, member: &Member) -> Claim {
+    let age_ms = cx.now().since(member.settles_or_down_at).as_millis();
+    Claim { accuser: u32::try_from(age_ms).unwrap_or(u32::MAX), ..member.claim() }
+}
+
+impl Members {
+    /// Adds a dead member from a page, if this node is joining and has a free slot. A page may be old, so it never
+    /// changes a member that this node knows or has known.
+    pub(crate) fn copy_death(&mut self, cx: &mut Context, profile: &Profile<'_>, source: UpdateSource) {
+        let (claim, age) = (profile.claim, Span::millis(profile.claim.accuser.into()));
+        let is_requested = cx.phase() == Phase::Joining && matches!(source, UpdateSource::TableCopy { .. });
+        let is_known = self.table.find(claim.subject).is_some() || self.forgotten.get(claim.subject).is_some();
+        let is_recent = age < cx.params.down_retention && claim.accuser < u32::MAX;
+        let is_valid = is_recent && claim.incarnation.plausible_after(known_before(cx));
+        if !is_requested || is_known || !is_valid || !accept_profile(cx, profile) {
+            return;
+        }
+        let Ok(slot) = self.table.insert(profile) else { return };
+        self.list_down(cx, slot, cx.now() - age);
+        self.note_changed(slot);
+        self.emit_about(cx, slot, Event::Failed);
     }
 }
 

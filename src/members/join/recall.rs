@@ -1,6 +1,6 @@
 //! Rejoins the cluster through the *recalled* members: those listed in the snapshot from which this node was restored.
 //!
-//! Unless its [seeds lead elsewhere](super::seeds_first), the node sends hellos to their addresses in turn, during and
+//! Unless its [seeds lead elsewhere](super::seeds), the node sends hellos to their addresses in turn, during and
 //! after its join, until each is in its table. These hellos claim membership, so that a node of another cluster at such
 //! an address does not mistake it for a fellow joiner. [`super::other_clusters`] checks the answers. Members that never
 //! answer become forgotten members.
@@ -14,7 +14,7 @@ use crate::bounded::MemberSlot;
 use crate::config::Limits;
 use crate::context::{Context, Sender};
 use crate::life::belonging::Acquaintance;
-use crate::members::names::predecessors::Predecessors;
+use crate::members::names::Predecessors;
 use crate::members::table::{ForgottenMember, ForgottenMembers, LOCAL_SLOT, Table};
 use crate::types::{BootId, Incarnation, Instant, NodeId, Phase, Span};
 use crate::wire::{Cookie, State};

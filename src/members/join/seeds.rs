@@ -1,13 +1,19 @@
-//! Adds seeds, and sends rounds of hellos to them.
+//! Adds seeds and sends rounds of hellos to them. The seeds decide to which cluster a starting node belongs.
+//!
+//! A host may have been moved to another cluster with the same label. Its former cluster still greets its address, and
+//! its snapshot still lists the former members. So a joining node ignores both while it waits for its seeds. If these
+//! lead to a cluster that has nothing in common with the snapshot, the node forgets the former members. If it has
+//! stored keys, it joins only if [they belong there](crate::life::belonging).
 
 use core::net::SocketAddr;
 
 use super::hellos::{DOUBLINGS_MAX, EAGER_ROUNDS};
-use super::progress::{JoinStep, Joining};
-use super::targets::{BACKOFF_MAX, JoinTarget, TargetKind};
+use super::recall::{Recall, Round};
+use super::targets::{BACKOFF_MAX, JoinTarget, LeadsBack, TargetKind};
+use super::{JoinStep, Joining};
 use crate::context::{Context, Timer};
-use crate::members::table::{LOCAL_SLOT, Table};
-use crate::types::{Phase, Refusal};
+use crate::members::table::{ForgottenMembers, LOCAL_SLOT, Table};
+use crate::types::{Phase, Refusal, Span};
 use crate::wire::SeedStatus;
 
 impl Joining {
@@ -108,5 +114,102 @@ impl Joining {
         // The jitter keeps nodes that were started together from sending their hellos together for ever.
         let jitter = wait.permille(u64::from(cx.rng.below(250)));
         cx.arm(Timer::Join, now + wait + jitter);
+    }
+}
+
+/// The pause between two steps of a pass over the recalled members.
+const STEP_PAUSE: Span = Span::micros(100);
+
+impl Joining {
+    /// Returns the seeds that may lead to other nodes.
+    pub(super) fn other_seeds(&self) -> impl Iterator<Item = &JoinTarget> {
+        self.targets.iter().filter(|target| target.kind == TargetKind::Seed && !target.leads_back_directly())
+    }
+
+    /// Whether any seed has ever answered this node.
+    pub(super) fn has_seed_answered(&self) -> bool {
+        self.other_seeds().any(|seed| seed.answer.is_some())
+    }
+
+    /// Whether a seed that has not answered has the address of a member in the snapshot, and of no member in the table.
+    fn is_recalled_seed_silent(&self, table: &Table) -> bool {
+        let is_in_table = |seed: &JoinTarget| table.has_addr(seed.addr);
+        self.other_seeds().any(|seed| seed.answer.is_none() && self.recall.has_addr(seed.addr) && !is_in_table(seed))
+    }
+
+    /// Whether this node is joining, and must not try other ways into a cluster than its seeds yet.
+    pub(super) fn awaits_seeds(&self, cx: &Context, table: &Table) -> bool {
+        if cx.phase() != Phase::Joining || self.recall.is_confirmed() || self.other_seeds().next().is_none() {
+            return false;
+        }
+        let (now, params) = (cx.now(), &cx.params);
+        let counts_for = params.hello_interval * (2 * BACKOFF_MAX);
+        let is_member = |seed: &JoinTarget| {
+            seed.answer.is_some_and(|(_, at, status)| status != SeedStatus::Joining && now.since(at) <= counts_for)
+        };
+        let wait = if self.is_recalled_seed_silent(table) {
+            params.hello_interval
+        } else if self.has_seed_answered() {
+            // The seed is joining too, and may found a cluster after `cold_start_wait`.
+            params.cold_start_wait * 2
+        } else {
+            params.cold_start_wait
+        };
+        self.other_seeds().any(is_member) || now.since(self.started_at) < wait
+    }
+
+    /// Whether this node must not send hellos to other joining nodes yet. They may have asked for a former owner of its
+    /// address. If a seed is joining too, no cluster exists yet, and any of them may found it.
+    fn defers_joiners(&self, cx: &Context, table: &Table) -> bool {
+        let is_joining = |seed: &JoinTarget| {
+            matches!(seed.answer, Some((_, _, SeedStatus::Joining))) || seed.leads_back != LeadsBack::No
+        };
+        self.awaits_seeds(cx, table) && !self.other_seeds().any(is_joining)
+    }
+
+    /// Forgets the members and the earlier instances in the snapshot, if the seeds have led to another cluster. Must be
+    /// called when this node becomes a member, before it introduces itself.
+    pub(crate) fn forget_cluster_if_moved(&mut self, table: &Table) {
+        if self.recall.is_in_doubt() && self.has_seed_answered() && !self.is_recalled_seed_silent(table) {
+            self.recall.abandon(&mut self.names.predecessors);
+        }
+    }
+
+    /// Prepares for the members of a snapshot, whose instances of this node are noted as predecessors already.
+    pub(crate) fn begin_recall(&mut self, cx: &Context) {
+        self.recall = Recall::restored(&cx.params.limits, self.names.predecessors.clone());
+    }
+
+    /// Sends hellos to the next members of the restored snapshot that are not in the table, once the seeds have had
+    /// their time. A call checks `step` members.
+    pub(super) fn greet_recalled(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        forgotten: &mut ForgottenMembers,
+        step: usize,
+    ) {
+        if !self.recall.is_restored() {
+            return;
+        }
+        if self.awaits_seeds(cx, table) {
+            return cx.arm(Timer::Recall, cx.now() + cx.params.hello_interval);
+        }
+        let room =
+            self.targets.capacity() - self.targets.iter().filter(|target| target.kind == TargetKind::Seed).count();
+        let Some(Round { addrs, wait }) = self.recall.next_round(cx, table, forgotten, (room, step)) else {
+            return cx.arm(Timer::Recall, cx.now() + STEP_PAUSE);
+        };
+        self.targets.retain(|target| target.kind != TargetKind::Recalled || addrs.contains(&target.addr));
+        let Some(wait) = wait else { return };
+        for addr in addrs {
+            let is_new = self.targets.index_of(addr).is_none();
+            let is_target = !is_new || self.targets.add(addr, TargetKind::Recalled).is_some();
+            // A joining node sends hellos to all its targets anyway.
+            if is_target && (is_new || cx.phase() == Phase::Joined) && addr != table.addr(LOCAL_SLOT) {
+                self.send_hello(cx, addr);
+            }
+        }
+        cx.arm(Timer::Recall, cx.now() + wait);
     }
 }

@@ -115,7 +115,7 @@ impl JoinTarget {
     }
 
     /// Whether no node of any cluster has answered at the address within the last `patience`.
-    pub(in crate::members) fn is_unanswered(&self, now: Instant, patience: Span) -> bool {
+    pub(crate) fn is_unanswered(&self, now: Instant, patience: Span) -> bool {
         let is_old = |at: Instant| now.since(at) > patience;
         !self.other_cluster && self.unopened_at.is_none_or(is_old) && self.answer.is_none_or(|(_, at, _)| is_old(at))
     }
@@ -334,29 +334,24 @@ impl JoinTargets {
 
     /// Notes that a datagram with an unknown key or no seal came from `from`. Returns `false` if that is no join
     /// target.
-    pub(in crate::members) fn note_unopened(&mut self, cx: &Context, from: SocketAddr) -> bool {
+    pub(crate) fn note_unopened(&mut self, cx: &Context, from: SocketAddr) -> bool {
         let target = self.iter_mut().find(|target| target.addr == from);
         target.map(|target| target.unopened_at = Some(cx.now())).is_some()
     }
 
     /// Whether a hello to a join target at this address is unanswered.
-    pub(in crate::members) fn awaits_cookie_from(&self, addr: SocketAddr) -> bool {
+    pub(crate) fn awaits_cookie_from(&self, addr: SocketAddr) -> bool {
         self.iter().any(|target| target.addr == addr && target.nonce != 0)
     }
 
     /// Returns the address of the [next seed](Self::next_seed), unless a member that is up has it.
-    pub(in crate::members) fn next_missing_seed(
-        &mut self,
-        now: Instant,
-        table: &Table,
-        roster: &Roster,
-    ) -> Option<SocketAddr> {
+    pub(crate) fn next_missing_seed(&mut self, now: Instant, table: &Table, roster: &Roster) -> Option<SocketAddr> {
         let target = self.next_seed(now)?;
         target.member(table, roster).is_none().then_some(target.addr)
     }
 
     /// Returns the members that are up at the addresses of seeds.
-    pub(in crate::members) fn seed_members(&self, table: &Table, roster: &Roster) -> impl Iterator<Item = MemberSlot> {
+    pub(crate) fn seed_members(&self, table: &Table, roster: &Roster) -> impl Iterator<Item = MemberSlot> {
         self.iter().filter(|target| target.kind == TargetKind::Seed).filter_map(|seed| seed.member(table, roster))
     }
 

@@ -119,7 +119,7 @@ impl ReachabilityChecks {
 
     /// Checks whether this node's address is reachable, because other members suspect this node, or have declared it
     /// dead. If a member has pinged it lately, its address is right and no check is needed.
-    pub(in crate::members) fn on_suspicion(&mut self, cx: &mut Context, table: &Table, roster: &Roster) {
+    pub(crate) fn on_suspicion(&mut self, cx: &mut Context, table: &Table, roster: &Roster) {
         if cx.now().since(self.pinged_at) >= cx.params.probe_interval {
             self.ask(cx, table, roster);
         }
@@ -154,7 +154,7 @@ impl ReachabilityChecks {
     }
 
     /// Handles the answer of a member that was asked to ping this node.
-    pub(in crate::members) fn on_answer(
+    pub(crate) fn on_answer(
         &mut self,
         cx: &mut Context,
         table: &Table,

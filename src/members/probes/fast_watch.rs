@@ -1,11 +1,11 @@
 //! Fast suspicion: pings the two neighbours in the [ring](crate::members::table::ring) every few milliseconds, and
-//! suspects one that falls silent. [`fast_push`](crate::members::updates::fast_push) then tells the other members.
+//! suspects one that falls silent. [`fast_push`](crate::members::updates::eager_push) then tells the other members.
 //!
 //! A fast suspicion names no accuser, so it is no step towards a death. That takes ordinary probes, with their timeouts.
 //!
 //! Three rules keep a busy host or a bad network from causing many suspicions:
 //! - Silence counts only while this node's own timer is punctual, and only if a helper reports silence too.
-//! - The [patience](super::patience) with a neighbour doubles after each false alarm.
+//! - The [`Patience`] with a neighbour doubles after each false alarm.
 //! - A suspect stays the neighbour until it is dead, and a new neighbour is watched only once it has answered. So a node
 //!   that is cut off does not suspect one member after the other.
 //!
@@ -13,7 +13,6 @@
 //! spend all of these on the same two neighbours.
 
 use super::nonce;
-use super::patience::Patience;
 use crate::bounded::MemberSlot;
 use crate::config::{FastParams, HELPERS_MAX};
 use crate::context::{Context, Message, Timer};
@@ -87,7 +86,7 @@ impl FastWatch {
     }
 
     /// Starts fast suspicion, if the parameters have it.
-    pub(in crate::members) fn begin(&mut self, cx: &mut Context) {
+    pub(crate) fn begin(&mut self, cx: &mut Context) {
         if let Some(params) = cx.params.fast {
             *self = Self { pings_at: cx.now() + params.interval, ..Self::default() };
             cx.arm(Timer::FastWatch, self.pings_at);
@@ -153,7 +152,7 @@ impl FastWatch {
     }
 
     /// Doubles the patience with a member that has turned out to be alive, if it is a neighbour.
-    pub(in crate::members) fn note_false_alarm(&mut self, cx: &mut Context, table: &Table, slot: MemberSlot) {
+    pub(crate) fn note_false_alarm(&mut self, cx: &mut Context, table: &Table, slot: MemberSlot) {
         let Some((at, mut neighbour)) = self.find_neighbour(cx, table, |neighbour| neighbour.slot == slot) else {
             return;
         };
@@ -308,7 +307,7 @@ impl Members {
     }
 
     /// Handles the ack to a fast ping, or the ack of a helper that has reached a silent neighbour.
-    pub(in crate::members) fn on_fast_ack(&mut self, cx: &mut Context, sender: MemberSlot, nonce: u32) {
+    pub(crate) fn on_fast_ack(&mut self, cx: &mut Context, sender: MemberSlot, nonce: u32) {
         let now = cx.now();
         let Some(params) = cx.params.fast else { return };
         let is_answered = |neighbour: &Neighbour| match neighbour.stage {
@@ -329,7 +328,7 @@ impl Members {
 
     /// Handles the nack of a helper. It shows that this node's network works, and that the neighbour is silent
     /// towards a second member.
-    pub(in crate::members) fn on_fast_nack(&mut self, cx: &mut Context, nonce: u32, reason: NackReason) {
+    pub(crate) fn on_fast_nack(&mut self, cx: &mut Context, nonce: u32, reason: NackReason) {
         let Some(params) = cx.params.fast else { return };
         let is_silent = |neighbour: &Neighbour| {
             let member = self.table.get(neighbour.slot);
@@ -351,3 +350,39 @@ const fn untested(now: Instant) -> Stage {
 
 #[cfg(test)]
 mod tests {}
+
+/// The patience halves after this time without a silence that would then have been too long.
+const CALM: Span = Span::secs(60);
+
+/// The permitted silence of one neighbour. It doubles at once, and shrinks slowly.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Patience {
+    permitted: Span,
+    /// The time since which no silence has reached half of `permitted`.
+    calm_since: Instant,
+}
+
+impl Patience {
+    pub const fn new(now: Instant, permitted: Span) -> Self {
+        Self { permitted, calm_since: now }
+    }
+
+    /// Returns the permitted silence.
+    pub const fn get(&self) -> Span {
+        self.permitted
+    }
+
+    /// Doubles the permitted silence, up to `max`.
+    pub fn double(&mut self, now: Instant, max: Span) {
+        *self = Self::new(now, (self.permitted * 2).min(max));
+    }
+
+    /// Notes how long the neighbour has been silent. After a calm time, halves the permitted silence, down to `min`.
+    pub fn note_silence(&mut self, now: Instant, silence: Span, min: Span) {
+        if silence >= self.permitted / 2 {
+            self.calm_since = now;
+        } else if now.since(self.calm_since) >= CALM {
+            *self = Self::new(now, (self.permitted / 2).max(min));
+        }
+    }
+}

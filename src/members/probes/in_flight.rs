@@ -1,7 +1,6 @@
-//! The state of the probes in flight. [`super::direct`] describes and runs the steps of a probe.
+//! The state of the probes in flight. [`crate::members::probes`] describes and runs the steps of a probe.
 
-use super::nonce;
-use super::nonce::ProbeStep;
+use super::nonce::{self, ProbeStep};
 use crate::bounded::{MemberSlot, boxed_slice};
 use crate::config::{HELPER_ROUNDS_MAX, HELPERS_MAX};
 use crate::types::{BootId, Instant, Span};

@@ -3,12 +3,14 @@
 //! If the target acks the ping, this node sends an ack to the member that requested the ping. Otherwise it sends a
 //! nack, early enough to arrive while that member still waits (M1 in `docs/rules.md`).
 
-use super::relays::{RelayRequest, RelayStage, Relays};
-use crate::bounded::MemberSlot;
+use core::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use super::nonce;
+use crate::bounded::{MemberSlot, SlotSet, Tree, boxed_slice};
 use crate::context::{Context, Message, Outgoing, Receiver, Sender, Timer};
 use crate::members::Members;
 use crate::members::table::{LOCAL_SLOT, Table};
-use crate::types::{DropReason, Instant};
+use crate::types::{BootId, DropReason, Instant, Span};
 use crate::wire::{NackReason, RawPingRequest};
 
 /// The time at which a helper sends its nack, in thousandths of the requester's timeout. Lifeguard uses 80 %, but the
@@ -95,7 +97,7 @@ impl Relays {
 
 impl Members {
     /// Handles an ack of a target that this node has pinged for another member: sends an ack to that member.
-    pub(in crate::members) fn on_relay_ack(&mut self, cx: &mut Context, slot: MemberSlot, index: u32, nonce: u32) {
+    pub(crate) fn on_relay_ack(&mut self, cx: &mut Context, slot: MemberSlot, index: u32, nonce: u32) {
         let now = cx.now();
         let Some(relay) =
             self.relays.get(index).filter(|r| r.request.target.0 == slot && self.relays.has_nonce(index, nonce))
@@ -142,5 +144,175 @@ impl Members {
             }
             RelayStage::Nacked => self.relays.end_relay(cx, index),
         }
+    }
+}
+
+/// A ping that another member has requested.
+#[derive(Clone, Copy, Debug)]
+pub struct RelayRequest {
+    /// The slot and the boot id of the member that requested the ping.
+    pub requester: (MemberSlot, BootId),
+    /// The address from which the request came. The answer goes there.
+    pub reply_to: SocketAddr,
+    /// The nonce of the request.
+    pub request_nonce: u32,
+    /// The slot and the boot id of the target.
+    pub target: (MemberSlot, BootId),
+    /// The time at which the ping left.
+    pub began_at: Instant,
+    /// The time for which the requester waits for the result.
+    pub budget: Span,
+}
+
+/// The progress of a [`Relay`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RelayStage {
+    /// The first ping was sent. A second one follows if no ack comes.
+    FirstPing,
+    /// The last ping was sent. After two pings an ack is ambiguous, and gives no round-trip sample.
+    LastPing,
+    /// The target has not answered in time, so a nack was sent to the requester, unless `helper_nacks` is off. If an
+    /// ack arrives later, this node still passes it on.
+    Nacked,
+}
+
+/// A ping that this node sends on behalf of another member, and that waits for its ack.
+#[derive(Clone, Copy, Debug)]
+pub struct Relay {
+    /// The request that this node carries out.
+    pub request: RelayRequest,
+    /// The progress of the ping.
+    pub stage: RelayStage,
+    sequence: u32,
+    in_use: bool,
+}
+
+/// The pings that this node has sent for other members, and that are not acked yet.
+#[derive(Debug)]
+pub struct Relays {
+    relays: Box<[Relay]>,
+    used_count: u32,
+    sequence: u32,
+    free: SlotSet,
+    /// The relays in use, ordered by the slot of their target and then by their index.
+    by_target: Tree,
+}
+
+const FREE: Relay = Relay {
+    request: RelayRequest {
+        requester: (MemberSlot::FIRST, BootId::from_u64(0)),
+        reply_to: SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0),
+        request_nonce: 0,
+        target: (MemberSlot::FIRST, BootId::from_u64(0)),
+        began_at: Instant::ZERO,
+        budget: Span::ZERO,
+    },
+    stage: RelayStage::FirstPing,
+    sequence: 0,
+    in_use: false,
+};
+
+impl Relays {
+    /// Creates an empty list with room for `relays` pings for other members, at most 4,096.
+    #[must_use]
+    pub fn new(relays: usize) -> Self {
+        assert!(relays <= 4_096, "a nonce has 12 bits for the index");
+        let mut free = SlotSet::new(relays);
+        free.insert_below(relays);
+        Self { relays: boxed_slice(relays, FREE), used_count: 0, sequence: 0, free, by_target: Tree::new(relays) }
+    }
+
+    /// Returns the number of bytes that [`Relays::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(relays: usize) -> usize {
+        relays * size_of::<Relay>() + SlotSet::memory_bytes(relays) + Tree::memory_bytes(relays)
+    }
+
+    /// Returns the number of pings that this node has sent for other members, and that are not acked yet.
+    #[must_use]
+    pub const fn len(&self) -> u32 {
+        self.used_count
+    }
+
+    /// Records a ping for another member. Returns its index and the nonce of its ping, or `None` if the list is full.
+    pub fn begin(&mut self, request: RelayRequest) -> Option<(u32, u32)> {
+        let index = self.free.pop()?;
+        self.sequence = self.sequence.wrapping_add(1) & 0x7_ffff;
+        self.relays[index as usize] =
+            Relay { request, sequence: self.sequence, in_use: true, stage: RelayStage::FirstPing };
+        self.used_count += 1;
+        let place = |index: u32| (self.relays[index as usize].request.target.0, index);
+        self.by_target.insert(index, |other| place(other) < place(index));
+        Some((index, nonce::relay(self.sequence, index)))
+    }
+
+    /// Returns the index of a relay whose target is at a slot.
+    #[must_use]
+    pub fn first_to(&self, target: MemberSlot) -> Option<u32> {
+        let target_of = |index: u32| self.relays[index as usize].request.target.0;
+        self.by_target.partition_point(|index| target_of(index) < target).filter(|index| target_of(*index) == target)
+    }
+
+    /// Returns the relay at an index, if one waits there for an ack.
+    #[must_use]
+    pub fn get(&self, index: u32) -> Option<&Relay> {
+        self.relays.get(index as usize).filter(|r| r.in_use)
+    }
+
+    /// Returns a mutable reference to the relay at an index, if one waits there for an ack.
+    pub fn get_mut(&mut self, index: u32) -> Option<&mut Relay> {
+        self.relays.get_mut(index as usize).filter(|r| r.in_use)
+    }
+
+    /// Whether the relay at an index has this nonce.
+    #[must_use]
+    pub fn has_nonce(&self, index: u32, nonce: u32) -> bool {
+        self.nonce(index) == Some(nonce)
+    }
+
+    /// Returns the nonce of the relay at an index.
+    #[must_use]
+    pub fn nonce(&self, index: u32) -> Option<u32> {
+        self.get(index).map(|r| nonce::relay(r.sequence, index))
+    }
+
+    /// Ends the ping for another member that is recorded at an index.
+    pub fn end(&mut self, index: u32) {
+        if let Some(relay) = self.get_mut(index) {
+            relay.in_use = false;
+            self.used_count -= 1;
+            self.free.insert(index);
+            self.by_target.remove(index);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_table_refuses_relays() {
+        let mut relays = Relays::new(3);
+        let indices: Vec<_> = (0..4).map(|_| relays.begin(FREE.request).map(|(p, _)| p)).collect();
+        assert_eq!(indices, [Some(0), Some(1), Some(2), None]);
+        relays.end(1);
+        relays.end(1);
+        assert_eq!(relays.len(), 2);
+        let (index, nonce) = relays.begin(FREE.request).expect("the freed record");
+        assert_eq!(index, 1);
+        assert!(relays.has_nonce(1, nonce) && !relays.has_nonce(1, nonce ^ (1 << 20)) && !relays.has_nonce(2, nonce));
+    }
+
+    #[test]
+    fn relays_are_found_by_their_target() {
+        let mut relays = Relays::new(4);
+        for slot in [7, 3, 7, 5].map(MemberSlot::new) {
+            relays.begin(RelayRequest { target: (slot, BootId::from_u64(1)), ..FREE.request }).expect("room");
+        }
+        let first = |relays: &Relays| [3, 4, 5, 7].map(|slot| relays.first_to(MemberSlot::new(slot)));
+        assert_eq!(first(&relays), [Some(1), None, Some(3), Some(0)]);
+        [0, 3].into_iter().for_each(|index| relays.end(index));
+        assert_eq!(first(&relays), [Some(1), None, None, Some(2)]);
     }
 }

@@ -6,7 +6,7 @@
 //! without an upper bound: for one crash in a hundred it takes more than 4.6 intervals. Here each node pings its
 //! successor in every interval. So each node also expects a ping from its predecessor in every interval, and pings it
 //! if none comes. While all members are alive, this second ping is rarely needed. Most nodes also
-//! [move their probes](super::phase::ProbePhase), so that the two watchers of a member take turns.
+//! [move their probes](super::timing::ProbePhase), so that the two watchers of a member take turns.
 //!
 //! If there are several large zones, each has a ring of its own. Members in no large zone (*outsiders*) are watched by
 //! their neighbours in the ring of all members, in whatever zone. So all nodes compute the same watchers.
@@ -30,7 +30,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::table::{Direction, Groups, Introduction, LOCAL_SLOT, Table};
-use crate::members::zones::topology::Topology;
+use crate::members::zones::Topology;
 use crate::types::{Instant, Span};
 use crate::wire::State;
 
@@ -121,7 +121,7 @@ impl Members {
     }
 
     /// Probes random members, because this node has just accused another one, and more may have died with it.
-    pub(in crate::members) fn probe_after_accusation(&mut self, cx: &mut Context) {
+    pub(crate) fn probe_after_accusation(&mut self, cx: &mut Context) {
         let is_large = self.roster.near().len() >= LARGE;
         if cx.params.ring_watch && is_large && self.near_suspects() > 1 {
             self.probe_random(cx, RANDOM_AFTER_ACCUSATION.min(self.room_for_random_probes(cx)));
@@ -151,7 +151,7 @@ impl Members {
     }
 
     /// Notes the time of a ping if the member in this slot is the predecessor.
-    pub(in crate::members) fn note_ping(&mut self, cx: &Context, slot: MemberSlot) {
+    pub(crate) fn note_ping(&mut self, cx: &Context, slot: MemberSlot) {
         if self.probe_phase.is_predecessor(slot) {
             self.probe_phase.note_ping(cx.now());
             self.ping_margin.note_ping(cx.now(), cx.params.probe_interval);
@@ -159,7 +159,7 @@ impl Members {
     }
 
     /// Probes the predecessor if no ping from it has arrived for a probe interval and a
-    /// [margin](super::ping_margin::PingMargin).
+    /// [margin](super::timing::PingMargin).
     pub(crate) fn on_predecessor_timer(&mut self, cx: &mut Context) {
         let (now, interval) = (cx.now(), cx.params.probe_interval);
         let mut next = now + interval;

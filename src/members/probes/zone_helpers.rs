@@ -11,24 +11,23 @@ use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::{Groups, LOCAL_SLOT, Table};
+use crate::members::zones::bridges::NO_SITE;
 use crate::members::zones::contacts::Helpers;
-use crate::members::zones::groups::NO_SITE;
 use crate::members::zones::reach::Route;
-use crate::members::zones::table::ZONES_MAX;
-use crate::members::zones::topology::Topology;
+use crate::members::zones::{Topology, ZONES_MAX};
 use crate::types::{NodeId, Span};
 use crate::wire::State;
 
 impl Table {
     /// Whether the member at `slot` can be asked to ping `target`.
-    pub(in crate::members) fn can_help(&self, slot: MemberSlot, target: MemberSlot) -> bool {
+    pub(crate) fn can_help(&self, slot: MemberSlot, target: MemberSlot) -> bool {
         slot != target && self.get(slot).state == State::Alive
     }
 }
 
 impl Topology<'_> {
     /// Returns the helper that has last reached the zone of `target`, if it can be asked again.
-    pub(in crate::members) fn proven_helper(&self, target: MemberSlot) -> Option<MemberSlot> {
+    pub(crate) fn proven_helper(&self, target: MemberSlot) -> Option<MemberSlot> {
         let helper = self.zones.get(target)?.helper?;
         let is_reached = !self.zones.is_far(helper) || self.zones.route(helper) == Route::Direct;
         (self.table.at(helper).is_some() && self.table.can_help(helper, target) && is_reached).then_some(helper)
@@ -64,12 +63,7 @@ impl Topology<'_> {
     }
 
     /// Adds a helper from a random responsive zone that is neither this node's zone nor that of `target`.
-    pub(in crate::members) fn add_helper_in_third_zone(
-        &self,
-        cx: &mut Context,
-        target: MemberSlot,
-        helpers: &mut Helpers,
-    ) {
+    pub(crate) fn add_helper_in_third_zone(&self, cx: &mut Context, target: MemberSlot, helpers: &mut Helpers) {
         let excluded = [self.zones.position(LOCAL_SLOT), self.zones.position(target)];
         let mut thirds = ArrayVec::<usize, ZONES_MAX>::new();
         for (at, zone) in self.zones.all().iter().enumerate() {

@@ -1,10 +1,22 @@
 //! Tries to reach dead members, forgotten members and seeds, in turn. The attempts never end, so that partitions heal
 //! (rule R17 in `docs/rules.md`). Their rate is low and does not depend on the size of the cluster.
 //!
-//! The members that went down last also get [greetings](super::greetings). A seed that restarts and founds a cluster
-//! relies on this: it gets several hellos a second, however long it has been away.
+//! The members that have just died or left also get *greetings*: hellos to their addresses, with backoff. Such a member
+//! may restart with itself as its only seed. It then founds an empty cluster, which must not pass for the real one.
+//! Only its former peers can tell it that the cluster exists.
+//!
+//! A seed that restarts and founds a cluster relies on this: it gets several hellos a second, however long it has been
+//! away.
 
-use crate::types::{Rng, Span};
+use core::net::SocketAddr;
+
+use arrayvec::ArrayVec;
+
+use crate::bounded::MemberSlot;
+use crate::context::{Context, Timer};
+use crate::members::join::targets::JoinTargets;
+use crate::members::table::Table;
+use crate::types::{Instant, NodeId, Phase, Rng, Span};
 
 /// The reconnection interval is multiplied by this while no node is missing, or the member table is full.
 const IDLE_FACTOR: u32 = 8;
@@ -45,9 +57,158 @@ impl Reconnect {
     }
 }
 
+/// The maximum number of members that get frequent hellos just after they died or left. Others get only the regular
+/// reconnection attempts.
+const GREETINGS_MAX: usize = 4;
+/// The interval between two hellos to a member that has gone is the time since it went, divided by this number.
+const AGE_PART: u32 = 16;
+/// The longest interval between two rounds of hellos to a seed, in hello intervals.
+const SEED_INTERVAL_MAX: u32 = 2;
+/// About this many members send a hello to an address in each round, so that a large cluster does not flood it.
+const GREETERS: u32 = 3;
+
+/// The id in the greeting of a seed at which no member is known.
+const NO_MEMBER: NodeId = NodeId::from_u64(0);
+
+/// The address of a member that has gone, and the times of the hellos to it.
+#[derive(Clone, Copy, Debug)]
+struct Greeting {
+    /// The id of the member.
+    id: NodeId,
+    /// The last address of the member.
+    addr: SocketAddr,
+    /// The time at which the member has gone. `None` once a node of another cluster has answered at the address.
+    since: Option<Instant>,
+    /// The time of the next hello.
+    due: Instant,
+    /// The time of the last hello, if there was one.
+    sent_at: Option<Instant>,
+    /// Whether all members know that the member is down. Each of them then sends only a share of the hellos to it.
+    is_shared: bool,
+}
+
+impl Greeting {
+    /// Returns the time until the next hello, which is between `shortest` and `longest`.
+    fn interval(&self, now: Instant, (shortest, longest): (Span, Span)) -> Span {
+        self.since.map_or(longest, |since| (now.since(since) / AGE_PART).max(shortest).min(longest))
+    }
+}
+
+/// The addresses of members that have just died or left and get hellos, the oldest first.
+#[derive(Debug, Default)]
+pub struct Greetings(ArrayVec<Greeting, GREETINGS_MAX>);
+
+impl Greetings {
+    /// Begins to send hellos to the address of a member that has just died or left, in case it restarts.
+    pub(crate) fn greet_gone(&mut self, cx: &mut Context, table: &Table, targets: &JoinTargets, slot: MemberSlot) {
+        self.begin(cx, table, targets, slot, true);
+    }
+
+    /// Begins to send hellos to a member that is up, because another instance with its name has sent a datagram.
+    pub(crate) fn greet_successor(&mut self, cx: &mut Context, table: &Table, targets: &JoinTargets, slot: MemberSlot) {
+        if table.is_other_up(slot) && !self.has(table.addr(slot)) {
+            self.begin(cx, table, targets, slot, false);
+        }
+    }
+
+    /// Schedules hellos to a member, in place of any entry with the same member or address. A full list evicts the
+    /// oldest entry that is not for a seed, or else the oldest of all.
+    fn begin(&mut self, cx: &mut Context, table: &Table, targets: &JoinTargets, slot: MemberSlot, is_shared: bool) {
+        if cx.phase() != Phase::Joined {
+            return;
+        }
+        let (now, id, addr) = (cx.now(), table.get(slot).id, table.addr(slot));
+        self.end(id, addr);
+        if self.0.is_full() {
+            self.0.remove(self.0.iter().position(|old| !targets.is_seed(old.addr)).unwrap_or(0));
+        }
+        debug_assert!(!self.has(addr), "each address is listed once");
+        let due = if is_shared { now + cx.params.hello_interval } else { now };
+        self.0.push(Greeting { id, addr, since: Some(now), due, sent_at: None, is_shared });
+        cx.arm_earlier(Timer::Greet, due);
+    }
+
+    /// Begins to send hellos to a silent seed that this node has not seen go, if the list has room.
+    pub(super) fn greet_seed(&mut self, cx: &mut Context, addr: SocketAddr) {
+        let now = cx.now();
+        let greeting =
+            Greeting { id: NO_MEMBER, addr, since: Some(now), due: now, sent_at: Some(now), is_shared: true };
+        // It must not take the place of the latest member.
+        if !self.has(addr) && self.0.try_insert(0, greeting).is_ok() {
+            cx.arm_earlier(Timer::Greet, now);
+        }
+    }
+
+    /// Stops the hellos of [`Self::greet_seed`], because some node has answered at the address.
+    pub(crate) fn note_answer(&mut self, addr: SocketAddr) {
+        self.0.retain(|old| old.id != NO_MEMBER || old.addr != addr);
+    }
+
+    /// Stops the hellos to a member that had gone, and to an address.
+    pub(crate) fn end(&mut self, id: NodeId, addr: SocketAddr) {
+        self.0.retain(|old| old.id != id && old.addr != addr);
+    }
+
+    /// Backs off to the longest interval for an address, because a node of another cluster has answered there.
+    pub(crate) fn note_other_cluster(&mut self, addr: SocketAddr) {
+        if let Some(greeting) = self.0.iter_mut().find(|greeting| greeting.addr == addr) {
+            greeting.since = None;
+        }
+    }
+
+    /// Returns the addresses, the oldest first.
+    pub(super) fn addrs(&self) -> ArrayVec<SocketAddr, GREETINGS_MAX> {
+        self.0.iter().map(|greeting| greeting.addr).collect()
+    }
+
+    /// Returns the addresses at which no other cluster has answered, the oldest first.
+    pub(super) fn promising(&self) -> ArrayVec<SocketAddr, GREETINGS_MAX> {
+        self.0.iter().filter(|greeting| greeting.since.is_some()).map(|greeting| greeting.addr).collect()
+    }
+
+    fn has(&self, addr: SocketAddr) -> bool {
+        self.0.iter().any(|greeting| greeting.addr == addr)
+    }
+
+    /// Whether an address got a hello within the last `revive_interval`, so that it needs no other hello.
+    pub(super) fn was_greeted(&self, cx: &Context, addr: SocketAddr) -> bool {
+        let is_recent = |at: Instant| cx.now().since(at) <= cx.params.revive_interval;
+        self.0.iter().any(|greeting| greeting.addr == addr && greeting.sent_at.is_some_and(is_recent))
+    }
+
+    /// Returns whether an address gets a hello now, and plans its next turn. `up` members share the hellos. At the
+    /// longest backoff, only seeds and the latest address stay in the list.
+    pub(super) fn take_turn(&mut self, cx: &mut Context, addr: SocketAddr, is_seed: bool, up: u32) -> bool {
+        let Some(nth) = self.0.iter().position(|greeting| greeting.addr == addr) else { return false };
+        let (now, longest, is_latest) = (cx.now(), cx.params.revive_interval, nth + 1 == self.0.len());
+        let greeting = &mut self.0[nth];
+        let interval = greeting.interval(now, (cx.params.hello_interval, longest));
+        if cx.phase() != Phase::Joined || interval == longest && !is_seed && !is_latest {
+            self.0.remove(nth);
+            return false;
+        }
+        let mut sends = false;
+        if greeting.due <= now {
+            // A node that restarts and founds a cluster waits only so long to be found.
+            let pause_max =
+                if is_seed { cx.params.hello_interval * SEED_INTERVAL_MAX } else { cx.params.probe_interval };
+            greeting.due = now + if greeting.since.is_some() { interval.min(pause_max) } else { interval };
+            let is_overdue = greeting.sent_at.or(greeting.since).is_none_or(|at| greeting.due > at + longest);
+            sends = !greeting.is_shared || is_seed && is_overdue || cx.rng.below(up) < GREETERS;
+        }
+        if sends {
+            greeting.sent_at = Some(now);
+        }
+        cx.arm_earlier(Timer::Greet, greeting.due);
+        sends
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::members::join::targets::TargetKind;
+    use crate::members::tests::{Fixture, addr, at};
 
     #[test]
     fn each_kind_comes_first_in_turn() {
@@ -62,6 +223,26 @@ mod tests {
     fn useless_attempts_are_rare() {
         for (is_useful, ms) in [(true, 1_000..1_100), (false, 8_000..8_100)] {
             assert!(ms.contains(&Reconnect::pause(&mut Rng::from_seed(1), Span::secs(1), is_useful).as_millis()));
+        }
+    }
+
+    #[test]
+    fn only_seeds_and_the_latest_member_are_greeted_for_ever() {
+        let (mut fx, mut greetings, mut targets) =
+            (Fixture::new(Phase::Joined, 5), Greetings::default(), JoinTargets::new(1));
+        targets.add(addr(1), TargetKind::Seed);
+        (1..=5).for_each(|n| greetings.greet_gone(&mut fx.cx, &fx.table, &targets, MemberSlot::new(n)));
+        let (first, longest) = (fx.cx.params.hello_interval, fx.cx.params.revive_interval * AGE_PART);
+        let cases = [
+            (first.saturating_sub(Span::nanos(1)), &[][..], "the first hello is not due"),
+            (first, &[1, 3, 4, 5], "the full list has kept its seed"),
+            (longest, &[1, 5], "the backoff has reached its maximum"),
+        ];
+        for (after, greeted, why) in cases {
+            fx.set_now(at(0) + after);
+            let mut all = greetings.addrs();
+            all.retain(|to| greetings.take_turn(&mut fx.cx, *to, targets.is_seed(*to), 1));
+            assert!(all.into_iter().eq(greeted.iter().copied().map(addr)), "{why}");
         }
     }
 }

@@ -13,7 +13,7 @@ use arrayvec::ArrayVec;
 
 use crate::context::{Context, Sender};
 use crate::members::table::Table;
-use crate::members::zones::topology::Topology;
+use crate::members::zones::Topology;
 use crate::seal::{KeyId, Sealing};
 use crate::types::{Instant, NodeId, Phase, Span};
 use crate::wire::{Cookie, Hello, SeedStatus, State};

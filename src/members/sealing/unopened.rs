@@ -12,7 +12,7 @@ use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::events::Notice;
 use crate::members::table::ForgottenMembers;
-use crate::members::zones::topology::Topology;
+use crate::members::zones::Topology;
 use crate::seal::{KeyId, Sealing};
 use crate::types::{Instant, Phase, Span};
 use crate::wire::{Header, State};
@@ -51,7 +51,7 @@ pub(crate) struct LockedOut {
 
 impl Unopened {
     /// Handles a change of this node's keys. Resets the pause between notices, and checks if the missing key was added.
-    pub(in crate::members) fn on_settings(&mut self, sealing: &Sealing) {
+    pub(super) fn on_settings(&mut self, sealing: &Sealing) {
         (self.next_notice_at, self.pause) = (None, Span::ZERO);
         self.locked_out = self.locked_out.filter(|locked| sealing.keys().get(locked.key).is_none());
     }

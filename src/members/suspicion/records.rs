@@ -133,7 +133,7 @@ impl Suspicion {
     }
 
     /// Whether the last probe before the suspect is declared dead has begun.
-    pub(in crate::members) fn is_in_last_probe(&self) -> bool {
+    pub(crate) fn is_in_last_probe(&self) -> bool {
         self.evidence == Evidence::LastProbe
     }
 }
@@ -236,7 +236,7 @@ impl Suspicions {
 
     /// Returns the claim to send about a member. `sends` is the number of times that this update was sent before. If
     /// the member is suspected, successive transmissions name its accusers in turn.
-    pub(in crate::members) fn claim_about(&self, member: &Member, sends: u32) -> Claim {
+    pub(crate) fn claim_about(&self, member: &Member, sends: u32) -> Claim {
         let claim = member.claim();
         match claim.state {
             State::Suspect => Claim { accuser: self.get(member.suspicion).accuser_to_name(sends), ..claim },

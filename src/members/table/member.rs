@@ -1,8 +1,10 @@
 //! The record of one member in the table.
 
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use core::num::NonZeroU16;
 
-use super::address::Address;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use super::fingerprint::Inclusion;
 use crate::types::{BootId, Incarnation, Instant, NodeId, Span};
 use crate::wire::{Claim, State};
@@ -25,12 +27,12 @@ pub struct Member {
     /// If the member is up, the time by which all should know its last change. Otherwise, the time when it went down.
     pub settles_or_down_at: Instant,
     /// The offset of the member's name, zone and tags in the arena. In a free slot, the index of the next free slot.
-    pub(in crate::members) texts_or_next_free: u32,
+    pub(super) texts_or_next_free: u32,
     /// The record of the suspicion against the member. `None` if the member is not suspected, or if its suspicion still
     /// waits for a free record.
     pub suspicion: Option<NonZeroU16>,
     /// Whether this slot is taken.
-    pub(in crate::members) taken: bool,
+    pub(crate) taken: bool,
     /// Which sums in the fingerprint of the member table include the member.
     pub inclusion: Inclusion,
     /// The state of the member.
@@ -51,7 +53,7 @@ const _: () = assert!(size_of::<Member>() == 64);
 #[derive(Clone, Copy, Debug)]
 pub struct Contact {
     /// The address at which the member listens.
-    pub(in crate::members) addr: Address,
+    pub(crate) addr: Address,
     /// The round-trip time to the member.
     pub rtt: Rtt,
 }
@@ -199,6 +201,52 @@ impl Rtt {
     }
 }
 
+/// An IPv6 address and a port. An IPv4 address is stored as an IPv4-mapped one (RFC 4291 §2.5.5.2).
+///
+/// A [`SocketAddr`] is larger because it also has a flow label and the scope of a link-local address. Addresses in
+/// datagrams never have these two, since a scope has a meaning only on the host that uses it. The member table stores
+/// this node's own address as a full [`SocketAddr`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Address {
+    ip: [u8; 16],
+    port: [u8; 2],
+}
+
+const _: () = assert!(size_of::<Address>() == 18 && align_of::<Address>() == 1);
+
+impl Address {
+    /// The placeholder address of a free slot.
+    pub const NONE: Self = Self { ip: [0; 16], port: [0; 2] };
+
+    /// Returns the key of the address in an index.
+    pub fn hash(&self) -> NodeId {
+        NodeId::from_u64(xxh3_64_with_seed(&self.ip, u16::from_ne_bytes(self.port).into()))
+    }
+
+    pub const fn is_ipv4(&self) -> bool {
+        u128::from_be_bytes(self.ip) >> 32 == 0xffff
+    }
+}
+
+impl From<SocketAddr> for Address {
+    fn from(addr: SocketAddr) -> Self {
+        let ip = match addr.ip() {
+            IpAddr::V4(v4) => v4.to_ipv6_mapped(),
+            IpAddr::V6(v6) => v6,
+        };
+        Self { ip: ip.octets(), port: addr.port().to_ne_bytes() }
+    }
+}
+
+impl From<Address> for SocketAddr {
+    fn from(addr: Address) -> Self {
+        // `Ipv6Addr::to_canonical` does the same, but compares the bytes one by one.
+        let (bits, port) = (u128::from_be_bytes(addr.ip), u16::from_ne_bytes(addr.port));
+        let ip = if addr.is_ipv4() { Ipv4Addr::from(bits as u32).into() } else { Ipv6Addr::from(addr.ip).into() };
+        Self::new(ip, port)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -224,5 +272,13 @@ mod tests {
         assert_eq!(at(0xffff_fff0).whole_counter(3), 0x1_0000_0003);
         assert_eq!(at(0x1_0000_0003).whole_counter(0xffff_fff0), 0xffff_fff0);
         assert_eq!(at(0x7_0000_0001).whole_counter(2), 0x7_0000_0002);
+    }
+
+    #[test]
+    fn addresses_survive_a_round_trip() {
+        for text in ["127.0.0.1:4100", "255.1.2.3:1", "[::1]:4100", "[2001:db8::7]:65535", "[fe80::1]:9", "[::]:0"] {
+            let addr: SocketAddr = text.parse().expect("an address");
+            assert_eq!(SocketAddr::from(Address::from(addr)), addr, "{text}");
+        }
     }
 }

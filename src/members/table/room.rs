@@ -1,15 +1,23 @@
 //! Makes room in the member table: forgets members that are down, after a time or when newcomers need their slots, and
 //! refuses newcomers if there is no room.
+//!
+//! [`ForgottenMembers`] keeps the address and the incarnation of a removed member. A claim about it is outdated if its
+//! incarnation is not higher than the last known one (rule R14 in `docs/rules.md`). This node keeps sending hellos to
+//! the last known address (rule R17). So the two sides of a long partition find each other again, even after each side
+//! has forgotten the members of the other one.
+
+use core::net::SocketAddr;
 
 use super::changes::MembershipChange;
-use super::forgotten::ForgottenMember;
-use super::{Roster, Table};
-use crate::bounded::MemberSlot;
+use super::tags::{TagsError, encode_tags};
+use super::{LOCAL_SLOT, Roster, Table};
+use crate::bounded::{Index, MemberSlot, SlotSet, boxed_slice};
+use crate::config::Identity;
 use crate::context::{Context, Sender, Timer};
 use crate::events::{Capacity, Event};
-use crate::members::{LOCAL_SLOT, Members};
-use crate::types::{NodeId, Phase, Span};
-use crate::wire::{Claim, Profile, State};
+use crate::members::Members;
+use crate::types::{BootId, ConfigError, Incarnation, NodeId, Phase, Span};
+use crate::wire::{Claim, PROTOCOL, Profile, State};
 
 /// The maximum number of members that are probed at once because they have been silent for long.
 const PROBED_MAX: usize = 4;
@@ -40,11 +48,7 @@ impl Table {
 impl Members {
     /// Adds a newcomer to the table. If there is no room, evicts members that are down, in the order in which they went
     /// down.
-    pub(in crate::members) fn insert(
-        &mut self,
-        cx: &mut Context,
-        profile: &Profile<'_>,
-    ) -> Result<MemberSlot, Capacity> {
+    pub(crate) fn insert(&mut self, cx: &mut Context, profile: &Profile<'_>) -> Result<MemberSlot, Capacity> {
         loop {
             let inserted = self.table.insert(profile);
             let may_evict = inserted.is_err() && self.changes.has_room();
@@ -72,7 +76,7 @@ impl Members {
 
     /// Arms the timer that forgets members after they have been down for `down_retention`. It is set for the member
     /// that went down first, so one timer is enough for all members.
-    pub(in crate::members) fn arm_forget(&mut self, cx: &mut Context) {
+    pub(crate) fn arm_forget(&mut self, cx: &mut Context) {
         match self.roster.first_down() {
             Some(slot) => {
                 // Members that wait for their batch must not look like a lack of processor time.
@@ -100,7 +104,7 @@ impl Members {
 
     /// Counts and reports a node that was refused as a member, because the table is full and no member that is down
     /// could be evicted (rule R28 in `docs/rules.md`).
-    pub(in crate::members) fn refuse_member(&mut self, cx: &mut Context, refused: NodeId, capacity: Capacity) {
+    pub(crate) fn refuse_member(&mut self, cx: &mut Context, refused: NodeId, capacity: Capacity) {
         cx.counters.members_refused += 1;
         let table = &self.table;
         // `limits.text_bytes` is an average per member, so report the average use.
@@ -175,7 +179,7 @@ impl Members {
     ///
     /// A node that fails its admission check sends leave messages only to the members in its own table. If this node is
     /// not among them, it keeps a slot for the node that has left.
-    pub(in crate::members) fn probe_longest_silent(&mut self, cx: &mut Context) {
+    fn probe_longest_silent(&mut self, cx: &mut Context) {
         let now = cx.now();
         if cx.phase() != Phase::Joined || !self.admission.is_recent(now, self.settle_time()) {
             return;
@@ -194,12 +198,7 @@ impl Members {
 
     /// Makes room for `newcomer` in a full table by evicting a member that has only just joined and has a higher id.
     /// All tables thus keep the same members, in whatever order they hear of them. Returns whether there is room now.
-    pub(in crate::members) fn replace_newcomer(
-        &mut self,
-        cx: &mut Context,
-        newcomer: NodeId,
-        capacity: Capacity,
-    ) -> bool {
+    pub(crate) fn replace_newcomer(&mut self, cx: &mut Context, newcomer: NodeId, capacity: Capacity) -> bool {
         let now = cx.now();
         if capacity != Capacity::Members {
             return false;
@@ -221,5 +220,189 @@ impl Members {
         cx.emit(Event::Forgotten(forgotten));
         self.refuse_member(cx, forgotten.id, capacity);
         true
+    }
+}
+
+/// Adds this node to its own member table.
+impl Members {
+    /// Adds this node to the member table, after checking its address and texts.
+    pub(crate) fn add_self(&mut self, cx: &mut Context, identity: &Identity<'_>) -> Result<(), ConfigError> {
+        let addr = crate::wire::usable(identity.addr).ok_or(ConfigError::UnusableAddress(identity.addr))?;
+        if identity.cluster.contains(char::is_control) {
+            return Err(ConfigError::BadText("the label of the cluster"));
+        }
+        if identity.zone.len() > usize::from(u8::MAX) || identity.zone.chars().any(char::is_control) {
+            return Err(ConfigError::BadText("the zone"));
+        }
+        let others = cx.me.name.as_str().len() + identity.zone.len();
+        let max = cx.params.limits.profile_bytes as usize;
+        let tags = encode_tags(identity.tags.iter().copied(), others, max).map_err(|error| match error {
+            TagsError::ProfileTooLong { got, max, .. } => ConfigError::ProfileTooLong { got, max },
+            TagsError::TextTooLong { .. } | TagsError::ControlCharacter { .. } | TagsError::TableFull { .. } => {
+                ConfigError::BadText("a tag")
+            }
+        })?;
+        let profile = Profile {
+            claim: Claim {
+                subject: cx.me.id,
+                incarnation: Incarnation::default(),
+                state: State::Alive,
+                accuser: 0,
+                boot: cx.me.boot.short(),
+            },
+            boot: cx.me.boot,
+            addr,
+            protocol: PROTOCOL,
+            name: cx.me.name.as_str(),
+            zone: identity.zone,
+            tags: &tags,
+        };
+        if profile.text_len() > max {
+            return Err(ConfigError::ProfileTooLong { got: profile.text_len(), max });
+        }
+        // The table is empty, so its first slot is free. That slot is `LOCAL_SLOT`.
+        let slot = self.table.insert(&profile);
+        debug_assert_eq!(slot, Ok(LOCAL_SLOT));
+        self.update_cluster_timing(cx);
+        self.graph.note_change(cx.me.id, false, true);
+        self.update_zone(cx, LOCAL_SLOT, true);
+        self.table.set_own_addr(addr);
+        self.table.get_mut(LOCAL_SLOT).has_acked = true;
+        // This node counts as changed, so that `Node::poll_changed` reports it too.
+        self.note_changed(LOCAL_SLOT);
+        Ok(())
+    }
+}
+
+/// The last known data of a member that was removed from the member table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ForgottenMember {
+    /// The id of the member.
+    pub id: NodeId,
+    /// The boot id of the last known instance of the member.
+    pub boot: BootId,
+    /// The last known incarnation of the member. Claims with this incarnation or a lower one are outdated.
+    pub floor: Incarnation,
+    /// The address at which the member listened.
+    pub addr: SocketAddr,
+}
+
+/// The records of forgotten members. Their number is bounded, and the oldest is replaced first.
+#[derive(Debug)]
+pub struct ForgottenMembers {
+    entries: Box<[Option<ForgottenMember>]>,
+    by_id: Index,
+    /// The indexes that hold a record.
+    used: SlotSet,
+    /// The index at which the next record is written. If the list is full, the oldest record is there.
+    write_at: usize,
+    /// The index of the record that `next` has returned last.
+    last_tried: usize,
+    len: u32,
+}
+
+impl ForgottenMembers {
+    /// Creates an empty list with room for `entries` records.
+    #[must_use]
+    pub fn new(entries: usize) -> Self {
+        assert!(entries > 0, "the entries are used in turn");
+        let (by_id, used) = (Index::new(entries), SlotSet::new(entries));
+        Self { entries: boxed_slice(entries, None), by_id, used, write_at: 0, last_tried: 0, len: 0 }
+    }
+
+    /// Returns the number of bytes that [`ForgottenMembers::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(entries: usize) -> usize {
+        entries * size_of::<Option<ForgottenMember>>() + Index::memory_bytes(entries) + SlotSet::memory_bytes(entries)
+    }
+
+    /// Returns the number of records.
+    #[must_use]
+    pub const fn len(&self) -> u32 {
+        self.len
+    }
+
+    /// Adds a record, in place of any record of the same member. In a full list, it overwrites the oldest record.
+    pub fn remember(&mut self, entry: ForgottenMember) {
+        self.forget(entry.id);
+        if let Some(oldest) = self.entries[self.write_at] {
+            self.forget(oldest.id);
+        }
+        self.entries[self.write_at] = Some(entry);
+        self.by_id.insert(entry.id, self.write_at as u32);
+        self.used.insert(self.write_at as u32);
+        self.len += 1;
+        self.write_at = (self.write_at + 1) % self.entries.len();
+    }
+
+    /// Removes the record of a member, because the member is in the table again.
+    pub fn forget(&mut self, id: NodeId) {
+        let Some(at) = self.index_of(id) else { return };
+        self.by_id.remove(id, |at| self.entries[at as usize].expect("only records are indexed").id);
+        self.used.remove(at);
+        self.entries[at as usize] = None;
+        self.len -= 1;
+    }
+
+    fn index_of(&self, id: NodeId) -> Option<u32> {
+        self.by_id.find(id, |at| self.entries[at as usize].is_some_and(|entry| entry.id == id))
+    }
+
+    /// Returns the record of a member.
+    #[must_use]
+    pub fn get(&self, id: NodeId) -> Option<&ForgottenMember> {
+        self.entries[self.index_of(id)? as usize].as_ref()
+    }
+
+    /// Returns the first record from an index on, with its index.
+    #[must_use]
+    pub fn first_from(&self, first: usize) -> Option<(usize, ForgottenMember)> {
+        let at = self.used.first_from(first as u32)? as usize;
+        Some((at, self.entries[at]?))
+    }
+
+    /// Returns the next record in round-robin order, for a reconnection attempt.
+    pub fn next(&mut self) -> Option<ForgottenMember> {
+        self.last_tried = self.used.first_around(self.last_tried as u32 + 1)? as usize;
+        self.entries[self.last_tried]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(n: u64, floor: u32) -> ForgottenMember {
+        ForgottenMember {
+            id: NodeId::from_u64(n),
+            boot: BootId::from_u64(n),
+            floor: Incarnation::new(floor, 0),
+            addr: ([127, 0, 0, 1], 4_000).into(),
+        }
+    }
+
+    #[test]
+    fn the_oldest_entry_is_replaced_first() {
+        let mut list = ForgottenMembers::new(2);
+        for e in [entry(1, 1), entry(1, 2), entry(2, 1), entry(3, 1)] {
+            list.remember(e);
+        }
+        assert_eq!((list.get(NodeId::from_u64(1)), list.len()), (None, 2));
+        let mut tried: Vec<_> = (0..4).filter_map(|_| list.next()).map(|e| e.id.as_u64()).collect();
+        tried.sort_unstable();
+        assert_eq!(tried, [2, 2, 3, 3]);
+        list.forget(NodeId::from_u64(2));
+        assert_eq!((list.len(), list.next().map(|e| e.id.as_u64())), (1, Some(3)));
+    }
+
+    #[test]
+    fn no_search_passes_other_entries() {
+        let mut list = ForgottenMembers::new(100);
+        (0..100).for_each(|n| list.remember(entry(n, 1)));
+        (0..99).for_each(|n| list.forget(NodeId::from_u64(n)));
+        // A pass would stop at these decoys.
+        list.entries[..99].fill(Some(entry(99, 2)));
+        let found = [list.get(NodeId::from_u64(99)).copied(), list.next(), list.first_from(0).map(|(_, it)| it)];
+        assert_eq!(found, [Some(entry(99, 1)); 3]);
     }
 }

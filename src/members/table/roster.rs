@@ -5,11 +5,10 @@
 //! min-heap, ordered by the time at which the members went down. All down members are retained for the same time, so
 //! only the top of the heap needs a timer.
 //!
-//! The members that are up are divided into near and far ones (see [`zones`](crate::members::zones::table)). The near
+//! The members that are up are divided into near and far ones (see [`zones`](crate::members::zones)). The near
 //! ones come first in the list. Only they are probed in turn and drawn at random. Without zones, all members are near.
 
-use super::Member;
-use super::Table;
+use super::{Member, Table};
 use crate::bounded::{Marks, MemberSlot, NONE, SlotSet, boxed_slice};
 use crate::types::{Instant, Rng};
 use crate::wire::State;
@@ -410,7 +409,7 @@ impl Roster {
     }
 
     /// Returns the number of members that the roster lists as up or down.
-    pub(in crate::members) fn listed_count(&self) -> u32 {
+    pub(crate) fn listed_count(&self) -> u32 {
         self.up_len() + self.down_len()
     }
 

@@ -2,7 +2,6 @@
 //!
 //! Only this file changes the state or the incarnation of other members.
 
-use super::precedence::supersedes;
 use super::queue::{Form, UpdatePriority};
 use super::spread::Spread;
 use crate::bounded::MemberSlot;
@@ -13,6 +12,7 @@ use crate::members::table::missing::Departure;
 use crate::members::table::{LOCAL_SLOT, MembershipChange, Table};
 use crate::members::zones::reach::Route;
 use crate::types::{Incarnation, Instant, NodeId, Phase, Span};
+use crate::wire::State::{Alive, Dead, Left, Suspect};
 use crate::wire::{Claim, PROTOCOL, Profile, RawClaim, State};
 
 /// The way in which a claim or a profile has reached this node.
@@ -38,7 +38,7 @@ pub(crate) enum UpdateSource {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClusterTiming {
     /// The number of members that were up when the other values were computed.
-    pub(in crate::members) members: u32,
+    pub(crate) members: u32,
     /// The settle time: the time after which an update should have reached all members.
     pub(crate) settle: Span,
     /// The number of times that each member sends an update.
@@ -47,7 +47,7 @@ pub(crate) struct ClusterTiming {
 
 /// Returns the baseline for the plausibility check of an unknown member's incarnation. A joining node accepts nearly
 /// any value, because a member that has refuted many false claims has a high generation.
-pub(in crate::members) fn known_before(cx: &Context) -> Incarnation {
+pub(crate) fn known_before(cx: &Context) -> Incarnation {
     if cx.phase() == Phase::Joining { Incarnation::new(u32::MAX / 2, 0) } else { Incarnation::default() }
 }
 
@@ -77,7 +77,7 @@ fn send_held_profile_to_namesake(cx: &mut Context, slot: MemberSlot, namesake: &
 
 /// Returns whether this node can accept a profile: the texts are not too long, and the member speaks this node's
 /// protocol version. Counts the profiles that it cannot accept.
-pub(in crate::members) fn accept_profile(cx: &mut Context, profile: &Profile<'_>) -> bool {
+pub(crate) fn accept_profile(cx: &mut Context, profile: &Profile<'_>) -> bool {
     if !Table::fits(profile) {
         cx.counters.profiles_too_long += 1;
         return false;
@@ -91,7 +91,7 @@ pub(in crate::members) fn accept_profile(cx: &mut Context, profile: &Profile<'_>
 
 impl Members {
     /// Updates all values that depend on the number of members that are up.
-    pub(in crate::members) fn update_cluster_timing(&mut self, cx: &mut Context) {
+    pub(crate) fn update_cluster_timing(&mut self, cx: &mut Context) {
         let members = self.roster.up_count();
         if self.timing.members != members {
             let (settle, sends) = (self.spread.time_to_all(members), self.spread.sends(members));
@@ -410,13 +410,7 @@ impl Members {
 
     /// Changes the state and the incarnation of a member as a claim says. The caller has checked that the claim
     /// supersedes the table's entry. If it begins a suspicion, the timeout counts from `since`.
-    pub(in crate::members) fn apply_member_state(
-        &mut self,
-        cx: &mut Context,
-        slot: MemberSlot,
-        claim: &Claim,
-        since: Instant,
-    ) {
+    pub(crate) fn apply_member_state(&mut self, cx: &mut Context, slot: MemberSlot, claim: &Claim, since: Instant) {
         debug_assert_ne!(slot, LOCAL_SLOT, "only the node itself changes its own record");
         let now = cx.now();
         self.remove_from_fingerprint(now, slot);
@@ -475,7 +469,7 @@ impl Members {
     }
 
     /// Lists a member as up, and updates everything that depends on this.
-    pub(in crate::members) fn list_up(&mut self, cx: &mut Context, slot: MemberSlot) {
+    pub(crate) fn list_up(&mut self, cx: &mut Context, slot: MemberSlot) {
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let (table, taken) = (&self.table, self.table.room_taken(&self.roster));
         self.roster.count_texts(table, slot, was_up, true);
@@ -493,7 +487,7 @@ impl Members {
     }
 
     /// Lists a member as down from the time `since` on, and updates everything that depends on this.
-    pub(in crate::members) fn list_down(&mut self, cx: &mut Context, slot: MemberSlot, since: Instant) {
+    pub(crate) fn list_down(&mut self, cx: &mut Context, slot: MemberSlot, since: Instant) {
         self.table.get_mut(slot).settles_or_down_at = since;
         let (was_up, was_reachable) = (self.roster.is_up(slot), self.topology().is_reachable(slot));
         let table = &self.table;
@@ -510,8 +504,82 @@ impl Members {
     }
 
     /// Emits an event about the member at a slot.
-    pub(in crate::members) fn emit_about(&mut self, cx: &mut Context, slot: MemberSlot, event: fn(MemberRef) -> Event) {
+    pub(crate) fn emit_about(&mut self, cx: &mut Context, slot: MemberSlot, event: fn(MemberRef) -> Event) {
         let member = self.table.member_ref(cx, slot);
         cx.emit(event(member));
+    }
+}
+
+/// Whether the claim `new` replaces the claim `old` about the same member.
+///
+/// The claim with the higher generation wins. Each restart of a member begins a new generation. Within a generation,
+/// `Left` is final. Otherwise the higher refutation number wins. If the refutation numbers are equal, the worse state
+/// wins: `Dead` before `Suspect` before `Alive`.
+///
+/// In SWIM 2002 (§4.2) a claim that a member is dead is final. This implementation differs: a live member refutes such
+/// a claim with a higher refutation number.
+#[must_use]
+pub fn supersedes(new: (State, Incarnation), old: (State, Incarnation)) -> bool {
+    let ((new_state, new), (old_state, old)) = (new, old);
+    match (old_state, new_state) {
+        (Left, Alive | Suspect | Dead | Left) => new.generation() > old.generation(),
+        (Alive | Suspect | Dead, Left) => new.generation() >= old.generation(),
+        (Alive, Suspect | Dead) | (Suspect, Dead) => new >= old,
+        (Alive, Alive) | (Suspect, Alive | Suspect) | (Dead, Alive | Suspect | Dead) => new > old,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a claim replaces the state that a node holds for the member: `+` if it does, `.` if not. The first
+    /// column of marks is for claims with an older generation. The next three are for claims with the same generation,
+    /// and an older, equal or newer refutation number. The last one is for claims with a newer generation. The table is
+    /// written out instead of computed, because a change of the table is a change of the protocol.
+    const TABLE: &str = "\
+        held     claim    life-1 ref-1 same ref+1 life+1\n\
+        alive    alive    .      .     .    +     +\n\
+        alive    suspect  .      .     +    +     +\n\
+        alive    dead     .      .     +    +     +\n\
+        alive    left     .      +     +    +     +\n\
+        suspect  alive    .      .     .    +     +\n\
+        suspect  suspect  .      .     .    +     +\n\
+        suspect  dead     .      .     +    +     +\n\
+        suspect  left     .      +     +    +     +\n\
+        dead     alive    .      .     .    +     +\n\
+        dead     suspect  .      .     .    +     +\n\
+        dead     dead     .      .     .    +     +\n\
+        dead     left     .      +     +    +     +\n\
+        left     alive    .      .     .    .     +\n\
+        left     suspect  .      .     .    .     +\n\
+        left     dead     .      .     .    .     +\n\
+        left     left     .      .     .    .     +\n";
+
+    #[test]
+    fn precedence_matches_the_table() {
+        let held = Incarnation::new(5, 5);
+        let claims = [(4, 9), (5, 4), (5, 5), (5, 6), (6, 0)]
+            .map(|(generation, refutation)| Incarnation::new(generation, refutation));
+        let mut table = String::from("held     claim    life-1 ref-1 same ref+1 life+1\n");
+        for old in State::ALL {
+            for new in State::ALL {
+                let marks = claims.map(|at| if supersedes((*new, at), (*old, held)) { "+" } else { "." });
+                let [a, b, c, d, e] = marks;
+                table += &format!("{:<8} {:<8} {a:<6} {b:<5} {c:<4} {d:<5} {e}\n", old.name(), new.name());
+            }
+        }
+        assert_eq!(table, TABLE);
+    }
+
+    #[test]
+    fn no_two_claims_replace_each_other() {
+        let numbers = [Incarnation::new(1, 0), Incarnation::new(1, 1), Incarnation::new(2, 0)];
+        let all: Vec<_> = State::ALL.iter().flat_map(|s| numbers.map(|n| (*s, n))).collect();
+        for a in &all {
+            for b in &all {
+                assert!(!(supersedes(*a, *b) && supersedes(*b, *a)), "{a:?} and {b:?} would swap for ever");
+            }
+        }
     }
 }

@@ -3,6 +3,12 @@
 //!
 //! Every node computes its peers from the ids of the members that are up, so that the links of all nodes form one
 //! connected graph. If the cluster has zones, each large zone has a graph of its own.
+//!
+//! With [fast suspicion](crate::members::probes::fast_watch), suspicions and refutations are forwarded along the same
+//! [graph](super::push_graph) ([`FastPush`]).
+//!
+//! These datagrams come in addition to the queue of updates, and have a budget of their own. So they use up neither the
+//! transmissions of an update, nor the budget that the next death needs.
 
 use arrayvec::ArrayVec;
 
@@ -10,11 +16,12 @@ use super::push_graph::Ranks;
 use super::queue::Form;
 use crate::bounded::{MemberSlot, TokenBucket};
 use crate::config::{DEGREE_MAX, FANOUT_MAX, Params};
-use crate::context::{Context, EagerPeers, Message};
+use crate::context::{Context, EagerPeers, Message, Timer};
 use crate::members::table::LOCAL_SLOT;
 use crate::members::zones::bridges::Bridges;
 use crate::members::{CLAIMS_BURST, Members};
-use crate::types::{Instant, NodeId};
+use crate::types::{Instant, NodeId, Phase};
+use crate::wire::{Kind, RawClaim, Writer};
 
 /// The graph along which urgent data is forwarded.
 #[derive(Debug)]
@@ -36,13 +43,13 @@ impl PushGraph {
     }
 
     /// Notes that a member has come up, has gone down, or has restarted while it counted as up.
-    pub(in crate::members) fn note_change(&mut self, id: NodeId, was_up: bool, is_up: bool) {
+    pub(crate) fn note_change(&mut self, id: NodeId, was_up: bool, is_up: bool) {
         self.ranks.note_change(id, was_up, is_up);
         self.version = self.version.wrapping_add(1);
     }
 
     /// Notes whether a member was and is up in this node's zone.
-    pub(in crate::members) fn note_change_in_zone(&mut self, id: NodeId, was_there: bool, is_there: bool) {
+    pub(crate) fn note_change_in_zone(&mut self, id: NodeId, was_there: bool, is_there: bool) {
         self.ranks_in_zone.note_change(id, was_there, is_there);
     }
 
@@ -95,7 +102,7 @@ impl PendingPush {
     }
 
     /// Makes the next push go to the other zones too.
-    pub(in crate::members) const fn include_zones(&mut self) {
+    pub(crate) const fn include_zones(&mut self) {
         self.is_for_zones = true;
     }
 
@@ -114,7 +121,7 @@ impl PendingPush {
     }
 
     /// Drops the waiting push, because this node has left its cluster.
-    pub(in crate::members) const fn cancel(&mut self) {
+    pub(crate) const fn cancel(&mut self) {
         self.unpushed = None;
     }
 }
@@ -210,5 +217,66 @@ impl Members {
             || self.gossip.waiting(Form::Profile) > 0
             || self.gossip.claims_together().is_some()
             || self.push.budget.spend(now, 1)
+    }
+}
+
+/// The most claims in one push. Further ones spread only as they do without fast suspicion.
+const CLAIMS_MAX: usize = 32;
+/// The number of pushes a second. Each is one datagram to each peer. Claims that exceed it wait for the next push.
+const PUSHES_PER_SECOND: u32 = 20;
+/// The number of pushes that may follow each other at once.
+const PUSHES_AT_ONCE: u32 = 8;
+
+/// The members whose claims this node forwards at once.
+#[derive(Debug)]
+pub(crate) struct FastPush {
+    /// The members that have changed since the last push.
+    waiting: ArrayVec<MemberSlot, CLAIMS_MAX>,
+    /// The members of the last push, whose datagrams may still be in the outbox.
+    pushed: ArrayVec<MemberSlot, CLAIMS_MAX>,
+    budget: TokenBucket,
+}
+
+impl FastPush {
+    pub(crate) fn new() -> Self {
+        let budget = TokenBucket::new(PUSHES_PER_SECOND, PUSHES_AT_ONCE);
+        Self { waiting: ArrayVec::new(), pushed: ArrayVec::new(), budget }
+    }
+}
+
+impl Members {
+    /// Notes that a member is suspected or has refuted, so that its claim is forwarded. The push is left to a timer that
+    /// is due at once, so that all changes of the datagrams in the socket leave together.
+    pub(crate) fn push_fast(&mut self, cx: &mut Context, slot: MemberSlot) {
+        if cx.params.fast.is_none() || cx.phase() != Phase::Joined || self.zones.is_far(slot) {
+            return;
+        }
+        let waiting = &mut self.fast_push.waiting;
+        if !waiting.contains(&slot) && !waiting.is_full() {
+            waiting.push(slot);
+        }
+        cx.arm_earlier(Timer::FastWatch, cx.now());
+    }
+
+    /// Queues a datagram with the claims that wait for each peer in the graph, if the budgets permit it.
+    pub(crate) fn push_changed_members(&mut self, cx: &mut Context) {
+        let push = &mut self.fast_push;
+        if push.waiting.is_empty() || !cx.has_spare_outbox() || !cx.has_budget() || !push.budget.spend(cx.now(), 1) {
+            return;
+        }
+        push.pushed = push.waiting.take();
+        for slot in self.eager_peers(cx) {
+            cx.counters.fast_pushes += 1;
+            cx.push(self.table.outgoing(slot, Message::FastClaims));
+        }
+    }
+
+    /// Writes the claims of the last push. A member that has gone down meanwhile is left to the queue of updates.
+    pub(crate) fn write_fast_claims(&self, cx: &mut Context, writer: &mut Writer<'_>) {
+        for slot in &self.fast_push.pushed {
+            if self.table.at(*slot).is_some_and(|member| member.state.is_up()) {
+                cx.put(writer, Kind::Claims, &RawClaim::new(&self.claim_to_send(*slot, 0)));
+            }
+        }
     }
 }

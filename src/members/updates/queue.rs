@@ -3,10 +3,12 @@
 //! The queue holds slots of the member table, not bytes. The content of an update is read from the table when it is
 //! sent. So a newer claim replaces an older one without any change of the queue.
 
-use super::for_zones::ForZones;
+use arrayvec::ArrayVec;
+
 use crate::bounded::{MemberSlot, TransmitQueue};
 use crate::config::SENDS_MAX;
-use crate::types::Incarnation;
+use crate::context::Context;
+use crate::types::{Incarnation, Instant};
 use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, RawClaim, State};
 
 /// A limit with this value means that updates are sent for ever.
@@ -81,7 +83,7 @@ pub struct UpdateQueue {
     waiting: TransmitQueue<{ Form::COUNT }, MemberSlot>,
     /// The peak number of queued claims since the last time that none was queued.
     claims_together: u32,
-    pub(in crate::members) for_zones: ForZones,
+    pub(crate) for_zones: ForZones,
 }
 
 impl UpdateQueue {
@@ -302,6 +304,37 @@ impl UpdateQueue {
             Form::Piggyback => Form::Piggyback,
         };
         Some((form, times))
+    }
+}
+
+/// The most updates that are kept. If more come at once, some zones get the first ones by comparing their tables.
+const KEPT_MAX: usize = 32;
+
+/// Keeps the latest updates that this node forwards to other zones, until it has written to all its bridges.
+///
+/// An update leaves the queue after about a dozen transmissions, but a node can have 60 bridges.
+///
+/// The slots of the members, each with whether its update is a profile, and the time until which it is sent.
+#[derive(Clone, Debug, Default)]
+pub struct ForZones(ArrayVec<(MemberSlot, bool, Instant), KEPT_MAX>);
+
+impl ForZones {
+    /// Keeps an update until after the next gossip round, which sends what a budget has held back.
+    pub(crate) fn keep(&mut self, cx: &Context, slot: MemberSlot, is_profile: bool) {
+        self.0.retain(|(other, _, until)| *other != slot && cx.now() < *until);
+        if self.0.is_full() {
+            self.0.remove(0);
+        }
+        self.0.push((slot, is_profile, cx.now() + cx.params.gossip_interval * 2));
+    }
+
+    pub fn forget(&mut self, slot: MemberSlot) {
+        self.0.retain(|(other, ..)| *other != slot);
+    }
+
+    /// Returns the updates that are still sent, the newest first.
+    pub fn due(&self, now: Instant) -> impl Iterator<Item = (MemberSlot, bool)> + '_ {
+        self.0.iter().rev().filter(move |(.., until)| now < *until).map(|(slot, is_profile, _)| (*slot, *is_profile))
     }
 }
 

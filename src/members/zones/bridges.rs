@@ -6,15 +6,15 @@
 use arrayvec::ArrayVec;
 
 use super::reach::{Reach, Route};
-use super::table::{Regrouped, ZONES_MAX};
-use super::topology::Topology;
 use super::zone::{BRIDGES, Zone, ZoneLink};
+use super::{Regrouped, Topology, ZONES_MAX, Zones};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::sweeps::Sweep;
-use crate::members::table::{Direction, Groups, LOCAL_SLOT};
+use crate::members::table::{Direction, Group, Groups, LOCAL_SLOT, MemberRing, SITES, Table};
 use crate::types::{NodeId, Rng, Span};
+use crate::wire::State;
 
 /// This node's bridges: the slots of the members through which it exchanges data with the other zones.
 pub(crate) type Bridges = ArrayVec<MemberSlot, { BRIDGES * ZONES_MAX }>;
@@ -56,7 +56,7 @@ impl Topology<'_> {
     }
 
     /// Whether this node forwards updates about the member at `slot` to other zones. See [`Topology::is_in_charge_of`].
-    pub(in crate::members) fn forwards_to_other_zones(&self, cx: &Context, slot: MemberSlot) -> bool {
+    pub(crate) fn forwards_to_other_zones(&self, cx: &Context, slot: MemberSlot) -> bool {
         self.zones.uses_bridges() && !self.zones.is_far(slot) && self.is_in_charge_of(cx, slot)
     }
 
@@ -76,7 +76,7 @@ impl Topology<'_> {
     }
 
     /// Returns a random member of `groups` that matches `wanted`.
-    pub(in crate::members) fn random_in(
+    pub(crate) fn random_in(
         &self,
         rng: &mut Rng,
         groups: Groups,
@@ -97,14 +97,14 @@ impl Topology<'_> {
 
 impl Members {
     /// Adds a member to its zone, or removes it if it is not up. Then updates which members are near.
-    pub(in crate::members) fn update_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
+    pub(crate) fn update_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         self.enter_or_leave_zone(cx, slot, is_up);
         if !self.sweeps.is_retrying_zones() && self.zones.take_new_room() {
             Sweep::RetryZones.begin(cx, self);
         }
     }
 
-    pub(in crate::members) fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
+    pub(crate) fn enter_or_leave_zone(&mut self, cx: &mut Context, slot: MemberSlot, is_up: bool) {
         let was_own = self.zones.is_entered(slot) && self.zones.is_own(slot);
         let detour = self.zones.get(slot).filter(|zone| zone.reach.route() == Route::Detour);
         let detour = detour.map(|zone| (zone.name, zone.reach));
@@ -187,5 +187,78 @@ impl Members {
             all.extend(chosen.iter().copied());
         }
         all
+    }
+}
+
+/// The [site](super::zone::Zone::site) of the members that have no zone.
+pub(crate) const NO_SITE: u8 = 0;
+
+const _: () = assert!(ZONES_MAX == SITES as usize);
+
+/// Sorts the members that are up into the groups of the [ring](MemberRing), and names the groups that searches want.
+impl Zones {
+    pub const fn ring(&self) -> &MemberRing {
+        &self.ring
+    }
+
+    /// Updates the ring after the state or the zone of a member has changed.
+    pub(crate) fn update_ring(&mut self, table: &Table, slot: MemberSlot) {
+        let group = self.group_for(table, slot);
+        self.ring.set(table, slot, group);
+        // The choice of bridges depends on who is suspected.
+        self.version = self.version.wrapping_add(1);
+        if let (Some(zone), State::Alive) = (self.get_mut(slot), table.get(slot).state) {
+            zone.last_alive = slot;
+        }
+    }
+
+    /// Returns the group to which a member should belong.
+    pub(crate) fn group_for(&self, table: &Table, slot: MemberSlot) -> Group {
+        if self.is_entered(slot) {
+            Group::new(self.site_of(slot), table.get(slot).state == State::Suspect)
+        } else {
+            Group::NONE
+        }
+    }
+
+    /// Checks the counts of the zones.
+    #[cfg(feature = "sim-hooks")]
+    pub(crate) fn check_invariants(&self, table: &Table) {
+        let mut unaccused = [0; ZONES_MAX];
+        for slot in table.slots() {
+            unaccused[usize::from(self.site_of(slot))] += u32::from(!self.is_accused(slot));
+        }
+        assert!(self.known.iter().all(|zone| zone.unaccused_count() == unaccused[usize::from(zone.site)]));
+    }
+
+    fn site_of(&self, slot: MemberSlot) -> u8 {
+        if self.takes_part(slot) { self.get(slot).map_or(NO_SITE, |zone| zone.site) } else { NO_SITE }
+    }
+
+    /// Returns the members that [take part](Zones::takes_part) in the zone at index `at` of [`Zones::all`].
+    pub fn groups_at(&self, at: usize) -> Groups {
+        Groups::at(self.known[at].site)
+    }
+
+    /// Returns the members of this node's zone, or those without a zone if it has none.
+    pub fn own_groups(&self) -> Groups {
+        Groups::at(self.site_of(LOCAL_SLOT))
+    }
+
+    /// Returns the members that are not [far](Zones::is_far).
+    pub fn near_groups(&self) -> Groups {
+        self.groups_where(|at| !self.is_far_zone(at))
+    }
+
+    /// Returns all members but those of far zones that are unreachable.
+    pub fn reachable_groups(&self) -> Groups {
+        self.groups_where(|at| !self.is_far_zone(at) || self.known[at].reach.unreachable_since().is_none())
+    }
+
+    /// Returns the members without a zone, and those of the zones for whose index `wanted` holds.
+    fn groups_where(&self, wanted: impl Fn(usize) -> bool) -> Groups {
+        (0..self.known.len())
+            .filter(|at| wanted(*at))
+            .fold(Groups::at(NO_SITE), |groups, at| groups | self.groups_at(at))
     }
 }

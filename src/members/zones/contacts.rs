@@ -5,18 +5,22 @@
 //!
 //! A helper whose ping fails begins the same check. So if a zone is lost, the first member that notices it alerts the
 //! others, and yet each of them relies only on its own observation.
+//!
+//! The acks also measure the round-trip time to each zone. A node rarely pings the same far member twice, so it knows
+//! the round-trip time of few of them. The waits in the configuration are meant for the node's own zone, and can be
+//! shorter than a round trip to another one. So all members of a zone share one estimate, which also learns from acks
+//! that have come too late.
 
 use arrayvec::ArrayVec;
 
 use super::reach::{Route, Silence};
-use super::table::Zones;
-use super::topology::Topology;
+use super::{Topology, Zones};
 use crate::bounded::MemberSlot;
 use crate::config::HELPERS_MAX;
 use crate::context::{Context, Timer};
 use crate::events::Notice;
 use crate::members::Members;
-use crate::members::table::LOCAL_SLOT;
+use crate::members::table::{LOCAL_SLOT, Rtt};
 use crate::types::{Instant, Phase, Span};
 use crate::wire::State;
 
@@ -43,7 +47,7 @@ impl Zones {
     }
 
     /// Whether this node or a helper has heard from a member's zone since `since`. True if the member has no zone.
-    pub(in crate::members) fn is_zone_heard_since(&self, slot: MemberSlot, since: Instant) -> bool {
+    pub(crate) fn is_zone_heard_since(&self, slot: MemberSlot, since: Instant) -> bool {
         self.get(slot).is_none_or(|zone| match zone.reach.route() {
             Route::Direct => zone.last_sign_of_life() >= since && !zone.reach.is_doubtful(),
             Route::Detour => zone.heard_by_helper_at >= since,
@@ -151,7 +155,7 @@ impl Members {
     }
 
     /// Pings a random member of the zone of the member at a slot.
-    pub(in crate::members) fn contact_zone_of(&mut self, cx: &mut Context, slot: MemberSlot) {
+    pub(crate) fn contact_zone_of(&mut self, cx: &mut Context, slot: MemberSlot) {
         if let Some(at) = self.zones.position(slot) {
             self.contact_zone(cx, at);
         }
@@ -170,7 +174,7 @@ impl Members {
     }
 
     /// Begins to check the zone of a member that has not answered a ping which this node sent for another member.
-    pub(in crate::members) fn check_zone_after_relay(&mut self, cx: &mut Context, slot: MemberSlot) {
+    pub(crate) fn check_zone_after_relay(&mut self, cx: &mut Context, slot: MemberSlot) {
         let answers = self.zones.get(slot).is_some_and(|zone| zone.reach.answers());
         if answers && cx.phase() == Phase::Joined && self.zones.is_far(slot) && !self.zones.is_limited(slot) {
             self.contact_zone_of(cx, slot);
@@ -181,14 +185,14 @@ impl Members {
 
     /// Probes two more members of the zone of `accused`, if it is another large zone and near. No member of a large
     /// zone reports the loss of a whole zone, so nodes outside the large zones must detect it themselves.
-    pub(in crate::members) fn probe_rest_of_zone(&mut self, cx: &mut Context, accused: MemberSlot) {
+    pub(crate) fn probe_rest_of_zone(&mut self, cx: &mut Context, accused: MemberSlot) {
         if self.zones.is_near_in_large_zone(accused) {
             self.probe_two_beside(cx, accused);
         }
     }
 
     /// Probes two other members of the zone of a member.
-    pub(in crate::members) fn probe_two_beside(&mut self, cx: &mut Context, accused: MemberSlot) {
+    pub(crate) fn probe_two_beside(&mut self, cx: &mut Context, accused: MemberSlot) {
         let Some(at) = self.zones.position(accused) else { return };
         let alive = self.zones.groups_at(at).alive();
         for _ in 0..2 {
@@ -201,7 +205,7 @@ impl Members {
 
     /// Probes a member, and accuses it on failure even if it is far. Usually only its own zone accuses it. But that
     /// zone may have forgotten the death while this node was paused.
-    pub(in crate::members) fn probe_to_accuse(&mut self, cx: &mut Context, slot: MemberSlot) {
+    pub(crate) fn probe_to_accuse(&mut self, cx: &mut Context, slot: MemberSlot) {
         if self.zones.is_unreachable(slot) {
             return;
         }
@@ -225,7 +229,7 @@ impl Members {
 
     /// Continues a probe whose target in another large zone has not answered. Asks helpers if they are needed to decide
     /// whether the zone is reachable, and otherwise ends the probe.
-    pub(in crate::members) fn on_far_silence(&mut self, cx: &mut Context, index: u32) {
+    pub(crate) fn on_far_silence(&mut self, cx: &mut Context, index: u32) {
         let Some(probe) = self.probes.get(index).copied() else { return };
         let Some(zone) = self.zones.get(probe.target).filter(|zone| zone.reach.needs_helpers()) else {
             return self.end_contact(cx, index, Silence::NotAsked);
@@ -253,7 +257,7 @@ impl Members {
 
     /// Ends a probe that a member of another large zone has not answered. While it is unclear whether the zone can be
     /// reached, pings another member of it at once. On a slow link, only one such retry in each interval is immediate.
-    pub(in crate::members) fn end_contact(&mut self, cx: &mut Context, index: u32, silence: Silence) {
+    pub(crate) fn end_contact(&mut self, cx: &mut Context, index: u32, silence: Silence) {
         let now = cx.now();
         let Some((slot, pinged_at)) = self.probes.get(index).map(|probe| (probe.target, probe.began_at)) else {
             return;
@@ -297,7 +301,7 @@ impl Members {
 
     /// Counts a datagram from a member for the traffic of its zone. If the zone does not answer pings, pings the
     /// sender, which is known to be alive.
-    pub(in crate::members) fn note_received_from(&mut self, cx: &mut Context, slot: MemberSlot, len: usize) {
+    pub(crate) fn note_received_from(&mut self, cx: &mut Context, slot: MemberSlot, len: usize) {
         if self.zones.note_received(cx.now(), slot, len) {
             self.contact_sender(cx, slot);
         }
@@ -315,14 +319,14 @@ impl Members {
     }
 
     /// Notes an ack from a member. It proves that datagrams travel to the member's zone and back.
-    pub(in crate::members) fn note_answer_from(&mut self, cx: &mut Context, slot: MemberSlot) {
+    pub(crate) fn note_answer_from(&mut self, cx: &mut Context, slot: MemberSlot) {
         if self.zones.is_any_known() && self.zones.takes_part(slot) {
             self.reset_route(cx, slot);
         }
     }
 
     /// Notes that the target of a probe has answered a helper.
-    pub(in crate::members) fn note_answer_through(&mut self, cx: &mut Context, target: MemberSlot, helper: MemberSlot) {
+    pub(crate) fn note_answer_through(&mut self, cx: &mut Context, target: MemberSlot, helper: MemberSlot) {
         let Some(zone) = self.zones.get_mut(target) else { return };
         (zone.helper, zone.heard_by_helper_at) = (Some(helper), cx.now());
         if self.zones.takes_part(target) && !self.zones.is_far(target) {
@@ -369,4 +373,60 @@ impl Members {
 }
 
 /// The slots of the helpers that a probe asks together.
-pub(in crate::members) type Helpers = ArrayVec<MemberSlot, HELPERS_MAX>;
+pub(crate) type Helpers = ArrayVec<MemberSlot, HELPERS_MAX>;
+
+/// The longest wait for an answer that the round-trip time to a zone can cause.
+const WAIT_MAX: Span = Span::secs(4);
+
+/// Returns the wait that an estimate gives. A ping to another large zone is not repeated, so that is a quarter longer than the
+/// round-trip time even if it hardly varies.
+fn timeout_by(estimate: Rtt) -> Span {
+    let floor = estimate.smoothed().map_or(Span::ZERO, |rtt| (rtt + rtt / 4).min(WAIT_MAX));
+    estimate.timeout(floor, Span::ZERO, WAIT_MAX)
+}
+
+impl Zones {
+    /// Returns the time that an answer from a member's zone may take. Returns zero if the member is near, or if no
+    /// round trip to its zone has been measured.
+    pub(crate) fn far_timeout(&self, slot: MemberSlot) -> Span {
+        self.is_far(slot).then(|| self.get(slot)).flatten().map_or(Span::ZERO, |zone| timeout_by(zone.rtt))
+    }
+
+    /// Adds a round-trip time to the estimate for a member's zone, if that zone and this node's are distinct and large.
+    ///
+    /// Samples come rarely, so a few slow acks would delay the verdict about a lost zone for minutes. The estimate therefore
+    /// begins again if it gives a longer wait than `ack_ceiling`, and than this sample alone.
+    pub(crate) fn note_far_round_trip(&mut self, cx: &Context, slot: MemberSlot, rtt: Span) {
+        if !self.is_far(slot) {
+            return;
+        }
+        let Some(zone) = self.get_mut(slot) else { return };
+        let mut alone = Rtt::UNKNOWN;
+        alone.add_sample(rtt);
+        zone.rtt.add_sample(rtt);
+        if timeout_by(zone.rtt) > timeout_by(alone).max(cx.params.ack_ceiling) {
+            zone.rtt = alone;
+        }
+    }
+}
+
+impl Topology<'_> {
+    /// Returns the time to wait for an ack of a member, computed from the measured round-trip times.
+    pub(crate) fn ack_timeout(&self, cx: &Context, slot: MemberSlot) -> Span {
+        let p = &cx.params;
+        self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling).max(self.zones.far_timeout(slot))
+    }
+}
+
+impl Members {
+    /// Handles an ack that belongs to no probe in flight. If it answers a ping to a far member that has timed out, it
+    /// raises the round-trip estimate of the zone.
+    pub(crate) fn on_late_ack(&mut self, cx: &mut Context, slot: MemberSlot) {
+        cx.counters.late_answers += 1;
+        let rtt = self.zones.take_unanswered_ping(slot).map(|pinged_at| cx.now().since(pinged_at));
+        if let Some(rtt) = rtt.filter(|rtt| *rtt <= WAIT_MAX) {
+            // Limit the sample, because the member may have been paused.
+            self.zones.note_far_round_trip(cx, slot, rtt.min(self.topology().ack_timeout(cx, slot) * 2));
+        }
+    }
+}

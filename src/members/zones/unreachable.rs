@@ -6,7 +6,7 @@
 
 use arrayvec::ArrayVec;
 
-use super::topology::Topology;
+use super::Topology;
 use super::zone::Zone;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
@@ -78,7 +78,7 @@ impl Members {
     }
 
     /// Marks a member dead without announcing it, because the only evidence is that its zone does not answer.
-    pub(in crate::members) fn give_up(&mut self, cx: &mut Context, slot: MemberSlot, death: &Claim) {
+    pub(crate) fn give_up(&mut self, cx: &mut Context, slot: MemberSlot, death: &Claim) {
         self.apply_member_state(cx, slot, death, cx.now());
         self.gossip.forget(slot);
         self.zones.note_given_up(slot);

@@ -201,19 +201,19 @@ pub struct Stats {
     /// has ended.
     pub age: Duration,
     /// The counters of the node; see [`Counters`](crate::Counters).
-    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_stats::as_map"))]
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_forms::as_map"))]
     pub counters: Vec<(&'static str, u64)>,
     /// The number of received datagrams that the node dropped, by reason.
-    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_stats::as_map"))]
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_forms::as_map"))]
     pub drops: Vec<(DropReason, u64)>,
     /// The number of messages received, by kind. A datagram can contain several messages.
-    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_stats::as_map"))]
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_forms::as_map"))]
     pub received: Vec<(Kind, u64)>,
     /// The number of messages sent, by kind. A datagram can contain several messages.
-    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_stats::as_map"))]
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_forms::as_map"))]
     pub sent: Vec<(Kind, u64)>,
     /// The counters of the event loop: system calls, and datagrams that the kernel refused or dropped.
-    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_stats::as_map"))]
+    #[cfg_attr(feature = "serde", serde(serialize_with = "crate::text::serde_forms::as_map"))]
     pub io: Vec<(&'static str, u64)>,
     /// The distributions of everything that the node and its event loop measure.
     pub histograms: Vec<Figure>,

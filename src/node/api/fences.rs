@@ -50,7 +50,7 @@ impl Node {
     /// sees no voter.
     pub fn force_voters_gone(&mut self, now: Instant) -> Result<u32, Refusal> {
         self.set_now(now);
-        crate::members::leave::removal::may_remove(self.cx.phase())?;
+        crate::members::leave::may_remove(self.cx.phase())?;
         self.fences.as_mut().ok_or(Refusal::NoVoterIsUp)?.force_voters_gone(&mut self.cx, &self.members)
     }
 

@@ -1,7 +1,7 @@
 //! Removes many members on an operator's command. The event loop does this in steps.
 
 use crate::bounded::MemberSlot;
-use crate::members::leave::removal::may_remove;
+use crate::members::leave::may_remove;
 use crate::node::Node;
 use crate::state::announcements::{Announcement, EVERY_MISSING_MEMBER};
 use crate::types::{Instant, Refusal};

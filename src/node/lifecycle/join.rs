@@ -2,20 +2,24 @@
 
 use core::net::SocketAddr;
 
-use crate::context::{Sender, Timer};
+use crate::context::{Outgoing, Sender, Timer};
 use crate::events::{Event, JoinRefusal, Notice};
 use crate::members::LOCAL_SLOT;
-use crate::members::admission::applicants::{UNASKED, is_refusal};
-use crate::members::join::progress::JoinStep;
-use crate::members::join::walk_progress::{MemberListWalk, PAGES_AT_ONCE, Supplier};
+use crate::members::admission::{UNASKED, is_refusal};
+use crate::members::join::JoinStep;
+use crate::members::join::pages::write_page;
+use crate::members::join::walk::{MemberListWalk, PAGES_AT_ONCE, Supplier};
+use crate::members::messages::keys_kept;
 use crate::node::Node;
+use crate::node::extensions::write_record;
 use crate::state::join::bootstrap::Copied;
+use crate::state::messages::fold_notes::{self, RawFoldNotes};
 use crate::types::{DropReason, Phase, Refusal};
-use crate::wire::{Cookie, RawCookie, RawHello, SeedStatus};
+use crate::wire::{Cookie, RawCookie, RawHello, RawPageRequest, SeedStatus, Writer};
 
 impl Node {
     /// Adds seeds. An idle node begins to join, and a member looks for other parts of the cluster at the new seeds.
-    pub(in crate::node) fn on_join(&mut self, seeds: &[SocketAddr]) -> Result<(), Refusal> {
+    pub(crate) fn on_join(&mut self, seeds: &[SocketAddr]) -> Result<(), Refusal> {
         self.members.join.add_seeds(&mut self.cx, &self.members.table, seeds)?;
         if self.cx.phase() == Phase::Idle {
             self.members.set_phase(&mut self.cx, Phase::Joining);
@@ -36,7 +40,7 @@ impl Node {
 
     /// Takes the next step of joining. If this node is a member already, sends hellos to the seeds at which it knows no
     /// member yet. They may belong to another part of the cluster.
-    pub(in crate::node) fn on_join_timer(&mut self) {
+    pub(crate) fn on_join_timer(&mut self) {
         let now = self.cx.now();
         if let Some(walk) = self.members.join.take_walk() {
             self.members.join.retry_walk(&mut self.cx, &self.members.table, &self.members.roster, walk);
@@ -67,7 +71,7 @@ impl Node {
     }
 
     /// Answers a hello (the first message of a join) with a cookie, whose status says whether the sender can join here.
-    pub(in crate::node) fn on_hello(&mut self, sender: Sender, raw: &RawHello) -> Result<(), DropReason> {
+    pub(crate) fn on_hello(&mut self, sender: Sender, raw: &RawHello) -> Result<(), DropReason> {
         let hello = raw.get();
         if let Some(answered) = self.answer_doubtful_hello(sender, hello, raw.has_import()) {
             return answered;
@@ -100,7 +104,7 @@ impl Node {
     }
 
     /// Handles the answer to a hello. Its nonce shows why this node has sent the hello.
-    pub(in crate::node) fn on_cookie(&mut self, sender: Sender, raw: &RawCookie) {
+    pub(crate) fn on_cookie(&mut self, sender: Sender, raw: &RawCookie) {
         let Some(cookie) = raw.get() else { return };
         let id = sender.id;
         if is_refusal(&cookie) && cookie.nonce == UNASKED {
@@ -211,7 +215,7 @@ impl Node {
 
     /// Takes the last step of joining, after the member list and the replicated state are copied. If the list shows
     /// another instance with this node's name as up, first sends it a hello. Otherwise becomes a member at once.
-    pub(in crate::node) fn finish_joining(&mut self, copied: Copied) {
+    pub(crate) fn finish_joining(&mut self, copied: Copied) {
         debug_assert_eq!(self.cx.phase(), Phase::Joining);
         self.life().change_source(|source| source.is_copy_complete = copied == Copied::All);
         let now = self.cx.now();
@@ -229,7 +233,7 @@ impl Node {
 
     /// Ends the transfer of the member list if its last page was applied. A joining node then copies the replicated
     /// state, or becomes a member. For a member, this completes the merge after a partition.
-    pub(in crate::node) fn finish_walk(&mut self) {
+    pub(crate) fn finish_walk(&mut self) {
         if let Some(walk) = self.members.join.walk().filter(|walk| walk.is_done()) {
             self.end_walk(*walk);
         }
@@ -271,3 +275,51 @@ impl Node {
 
 /// A node whose table had no room for any member tries to join again after this many hello intervals.
 const NO_ROOM_WAIT: u32 = 600;
+
+/// Notes the processes that may hold writes of shared keys although they are not up, and tells a joiner of the last
+/// [fold](Node::folding).
+impl Node {
+    /// Handles a request for pages of the member list. Records the joiner, so that the [compaction of shared
+    /// keys](Node::folding) waits for it: it may be partitioned before any member hears of it, and then write.
+    pub(crate) fn on_page_request(&mut self, sender: Sender, raw: &RawPageRequest) -> Result<(), DropReason> {
+        self.members.join.on_page_request(&mut self.cx, sender, raw)?;
+        // A node whose name is taken may retry for ever, so do not record it. If it gets the name, the compaction of
+        // shared keys waits for the name's former holder. Of two processes at one address, the later one has the name.
+        let table = &self.members.table;
+        let is_taken =
+            table.find(sender.id).is_some_and(|slot| table.get(slot).state.is_up() && table.addr(slot) != sender.addr);
+        if raw.cursor.get() == 0 && sender.slot.is_none() && !is_taken && self.states.store.has_shared_keys() {
+            self.members.absences.note_joiner(&self.cx, sender.id, sender.boot, sender.addr);
+        }
+        Ok(())
+    }
+
+    /// Writes a page of the member list. If there are [notes](fold_notes), the first page has these instead of members.
+    pub(crate) fn write_page_with_notes(&mut self, outgoing: &Outgoing, page: (u64, u32, u8), writer: &mut Writer<'_>) {
+        let notes = self.states.fold_notes().filter(|_| page.1 == 0);
+        write_page(&mut self.cx, &self.members, outgoing, page, notes.is_some(), writer);
+        if let Some(notes) = notes {
+            write_record(writer, fold_notes::CODE, notes);
+        }
+    }
+
+    /// Adds a note to the leave message if this node has shared keys on disk that no other member has confirmed.
+    pub(crate) fn write_keys_kept(&self, writer: &mut Writer<'_>) {
+        let has_kept_keys = self.states.keeps_snapshots() && self.states.store.has_shared_keys();
+        if has_kept_keys && !self.has_handed_over() {
+            let written = writer.push_long_extension(keys_kept::CODE, &(), 0);
+            debug_assert!(written.is_some(), "the datagram is nearly empty");
+        }
+    }
+
+    /// Takes the notes of the member whose list this node is fetching.
+    pub(crate) fn on_fold_notes(&mut self, sender: Sender, notes: &RawFoldNotes) {
+        if self.cx.phase() != Phase::Joining
+            && self.members.join.walk().is_none_or(|walk| walk.peer.boot != sender.boot)
+        {
+            self.cx.counters.late_answers += 1;
+            return;
+        }
+        self.states.on_fold_notes(&self.cx, notes);
+    }
+}

@@ -38,7 +38,7 @@ impl Node {
     }
 
     /// Ends the [lack of room](Node::lacks_room) once a member has shown the same keys, or no other member is left.
-    pub(in crate::node) fn review_refusal(&mut self) {
+    pub(crate) fn review_refusal(&mut self) {
         let Some(refused_at) = self.cx.life.refused_at else { return };
         // A fingerprint omits young entries. Two full stores may agree, and lack the same ones.
         let wait = if self.states.reader().has_spare_room(&self.cx) { 1 } else { FULL_AND_EQUAL_SETTLE_TIMES };
@@ -107,7 +107,7 @@ impl Node {
 
     /// Stops waiting for an existing cluster, because all members in this node's restored snapshot have joined this
     /// node.
-    pub(in crate::node) fn end_founder_wait(&mut self) {
+    pub(crate) fn end_founder_wait(&mut self) {
         let since = self.cx.now() + self.members.settle_time();
         if self.readiness().is_some_and(|readiness| readiness.end_founder_wait(since)) {
             self.cx.arm_earlier(Timer::StateCheck, since);
@@ -115,7 +115,7 @@ impl Node {
     }
 
     /// Notes that a member of some cluster has tried to reach a node at this address.
-    pub(in crate::node) fn note_being_sought(&mut self) {
+    pub(crate) fn note_being_sought(&mut self) {
         let (now, interval) = (self.cx.now(), self.cx.params.revive_interval);
         if let Some(readiness) = self.readiness() {
             readiness.note_being_sought(now, interval);
@@ -149,7 +149,7 @@ impl Node {
 
     /// Continues the comparison of the replicated state with one member at a time. A handover uses it, and otherwise
     /// a member that is not ready.
-    pub(in crate::node) fn on_state_check_timer(&mut self) {
+    pub(crate) fn on_state_check_timer(&mut self) {
         if self.continue_handover() {
             return;
         }

@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 use crate::bounded::MemberSlot;
 use crate::context::{Sender, Timer};
 use crate::events::{Event, JoinRefusal, Notice};
-use crate::members::names::{Namesake, rank};
+use crate::members::names::{self, Namesake};
 use crate::members::table::missing::Departure;
 use crate::node::Node;
 use crate::types::Phase;
@@ -23,7 +23,7 @@ impl Node {
         }
         let uptime_ms = self.members.join.names.own_rank(&self.cx);
         let own = Hello { uptime_ms, joined: self.cx.phase() == Phase::Joined, ..*hello };
-        let their_uptime = rank::uptime_in(hello.uptime_ms);
+        let their_uptime = names::uptime_in(hello.uptime_ms);
         if own.joined && hello.joined && their_uptime.is_none() {
             // Only ranks decide between two members, and this hello was meant for any node.
             let next = self.members.join.names.challenge(Namesake { addr: sender.addr, boot: sender.boot });
@@ -69,7 +69,7 @@ impl Node {
     }
 
     /// Continues the wait for the answer of a namesake.
-    pub(in crate::node) fn on_contest_timer(&mut self) {
+    pub(crate) fn on_contest_timer(&mut self) {
         let next = self.members.join.names.on_timer(&mut self.cx, &self.members.table);
         self.members.defend_name(&mut self.cx, next);
     }
@@ -128,7 +128,7 @@ impl Node {
 
     /// Frees the next slots of the member table. Until all are free, this node takes no datagram and runs no timer, so
     /// that the remaining members cause no events. The next step is due at once.
-    pub(in crate::node) fn empty_table_from(&mut self, first: MemberSlot) {
+    pub(crate) fn empty_table_from(&mut self, first: MemberSlot) {
         let (now, mut budget) = (self.cx.now(), self.states.jobs.step());
         self.emptying = None;
         for slot in self.members.table.used_slots(first) {
@@ -148,7 +148,7 @@ impl Node {
 
     /// Checks whether the other members have room for this node in their tables. If in doubt, asks a few of them, and
     /// leaves if most have no room. Once this node has left for that reason, begins to join again.
-    pub(in crate::node) fn on_admission_timer(&mut self) {
+    pub(crate) fn on_admission_timer(&mut self) {
         match self.cx.phase() {
             Phase::Joined => {}
             // This node has finished leaving, which it began because the others had no slot for it.

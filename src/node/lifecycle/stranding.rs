@@ -39,7 +39,7 @@ impl Node {
     }
 
     /// Continues the check whether this node is cut off. Such a node has slowed its probes, so this also reports the result.
-    pub(in crate::node) fn on_cut_off_timer(&mut self) {
+    pub(crate) fn on_cut_off_timer(&mut self) {
         let was_cut_off = self.cut_off.reached().is_some();
         self.cut_off.on_timer(&mut self.cx, &self.members);
         if was_cut_off || self.cut_off.reached().is_some() {
@@ -60,7 +60,7 @@ impl Node {
     }
 
     /// Stops counting and awaiting all members that were not up at `at`, when an operator removed them.
-    pub(in crate::node) fn give_up_missing(&mut self, at: Instant) {
+    pub(crate) fn give_up_missing(&mut self, at: Instant) {
         self.members.give_up_all_absent(at);
         self.with_fences(|fences, cx, members| {
             // One that is still missing has failed after the command.
@@ -69,7 +69,7 @@ impl Node {
     }
 
     /// Returns the numbers if this node sees no majority of its cluster.
-    pub(in crate::node) fn minority(&self) -> Option<Stranded> {
+    pub(crate) fn minority(&self) -> Option<Stranded> {
         let (up, of) = match self.seen_voters() {
             Some(seen) => (seen.up, seen.declared.max(seen.known)),
             None => {
@@ -81,7 +81,7 @@ impl Node {
     }
 
     /// Writes off missing members, and tells the program and a member if this node is stranded. Runs in each probe interval.
-    pub(in crate::node) fn review_stranding(&mut self) {
+    pub(crate) fn review_stranding(&mut self) {
         self.members.call_roll(&mut self.cx);
         if self.minority().is_some() {
             let now = self.cx.now();
@@ -106,7 +106,7 @@ impl Node {
     }
 
     /// Tells a member that has come up which members are missing. It may be the only one left after the next restart.
-    pub(in crate::node) fn tell_if_stranded(&mut self, slot: MemberSlot) {
+    pub(crate) fn tell_if_stranded(&mut self, slot: MemberSlot) {
         let (now, pause) = (self.cx.now(), self.cx.params.gossip_interval);
         if self.spreads_missing() && self.life().stranding.greets(now, pause) {
             self.members.send_missing(&mut self.cx, slot);

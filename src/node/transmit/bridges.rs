@@ -63,7 +63,7 @@ impl Node {
 
     /// Chooses anew the members that relay this node's data into a zone, after one did not answer. Sends them a digest
     /// of this node's own rumors. Also sends its last writes, unless this node has used up its share of the link.
-    pub(in crate::node) fn replace_lost_bridges(&mut self) {
+    pub(crate) fn replace_lost_bridges(&mut self) {
         let mut bridges = self.members.bridges_after_a_loss(&self.cx);
         if bridges.is_empty() || !self.cx.is_member() {
             return;

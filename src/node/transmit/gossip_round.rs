@@ -15,7 +15,7 @@ impl Node {
     /// Runs a gossip round: sends everything that waits to a few random peers, and schedules the next round. A node
     /// that is configured to pull replicated state also asks the peers for changes. If there is nothing to send or to
     /// ask for, the rounds end.
-    pub(in crate::node) fn on_gossip_timer(&mut self) {
+    pub(crate) fn on_gossip_timer(&mut self) {
         if self.members.gossip.note_claims() {
             self.members.repeat_latest_deaths(&mut self.cx);
         }

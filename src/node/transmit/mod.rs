@@ -1,18 +1,19 @@
 //! The transmit path: writes the header, the message, piggybacked content, and the checksum or authentication tag.
 
 mod bridges;
-mod fill;
 mod gossip_round;
 mod messages;
-mod push_rumors;
-pub(crate) mod recent;
+
+use core::ops::ControlFlow;
 
 use super::{Node, Transmit};
 use crate::bounded::MemberSlot;
 use crate::context::{Message, Outgoing, Timer};
-use crate::members::probes::nonce;
-use crate::members::probes::nonce::Nonce;
-use crate::members::zones::table::Zones;
+use crate::members::probes::nonce::{self, Nonce};
+use crate::members::updates::UpdateClass;
+use crate::members::updates::queue::Form;
+use crate::members::zones::Zones;
+use crate::members::zones::bridges::Bridges;
 use crate::questions::messages::question_piece;
 use crate::seal::Key;
 use crate::types::{BootId, Phase};
@@ -221,5 +222,144 @@ impl Node {
         if !self.states.own_writes.unsent.is_empty() {
             self.send_writes_to_bridges();
         }
+    }
+}
+
+/// The kinds of content that are added to a datagram.
+#[derive(Clone, Copy, Debug)]
+struct Content {
+    updates: bool,
+    rumors: bool,
+    state: bool,
+}
+
+/// Rumors and replicated state are each guaranteed the free room of a datagram divided by this number.
+const RESERVED_PART: usize = 4;
+
+const _: () = assert!(RESERVED_PART > 2, "the two reserved parts leave room for updates");
+
+/// Piggybacks membership updates, rumors and state on datagrams to members.
+///
+/// Updates, rumors and state each have a guaranteed share of a datagram, and so has each class of updates. Room that
+/// one of them does not need is available to the others.
+impl Node {
+    /// Piggybacks updates, rumors and state on a datagram. Updates of [`Form::Piggyback`] are added only to immediate
+    /// messages, such as probes.
+    pub(crate) fn fill(&mut self, writer: &mut Writer<'_>, receiver: MemberSlot, message: Message) {
+        // Datagrams of eager push carry only membership updates in addition: there are many of them, and other content
+        // can wait for a gossip round. The same holds for reports of duplicates, whose receiver has just sent rumors,
+        // and has most of what this node could add.
+        let only_updates = matches!(message, Message::Rumors | Message::RumorFeedback { .. });
+        // Rumors and state reach another zone only through the members chosen to relay them there (see `bridges.rs`).
+        let is_near = !self.members.zones.is_far(receiver);
+        let content = Content {
+            rumors: !only_updates && is_near && self.rumors.has_rumors_to_send(),
+            state: !only_updates && is_near && self.states.gossip.may_add_to(&self.cx, message),
+            updates: !self.members.gossip.is_empty() || self.members.needs_own_claim(&self.cx, receiver),
+        };
+        if content.updates || content.rumors || content.state {
+            self.fill_with(writer, receiver, message, content);
+        }
+        if !is_near && matches!(message, Message::Gossip { .. }) {
+            let (room, limits) = (writer.remaining(), self.members.sends(&self.cx));
+            self.members.fill_class(&mut self.cx, writer, UpdateClass::ForZones, receiver, room, limits);
+        }
+    }
+
+    /// Adds the content of the given kinds. Each kind first fills its own share, and then the room that the others
+    /// leave.
+    fn fill_with(&mut self, writer: &mut Writer<'_>, receiver: MemberSlot, message: Message, content: Content) {
+        let room = writer.remaining();
+        let limits = if content.updates { self.members.sends(&self.cx) } else { [0; 2] };
+        let share_if = |wanted: bool| if wanted { room / RESERVED_PART } else { 0 };
+        if content.updates {
+            let for_updates = room - share_if(content.rumors) - share_if(content.state);
+            for (class, share) in UpdateClass::SHARES {
+                self.members.fill_class(&mut self.cx, writer, class, receiver, for_updates * share / 1_000, limits);
+            }
+        }
+        let more_updates = content.updates && self.members.gossip.has_more();
+        if content.rumors {
+            let for_updates = if more_updates { writer.remaining().saturating_sub(room / RESERVED_PART) } else { 0 };
+            let reserved = for_updates.max(share_if(content.state));
+            self.rumors.fill_rumors(&mut self.cx, &self.members, writer, receiver, reserved);
+        }
+        if content.state {
+            let more_others = more_updates || content.rumors && self.rumors.has_more_rumors();
+            let reserved = if more_others { writer.remaining().saturating_sub(room / RESERVED_PART) } else { 0 };
+            self.states.fill_state(&mut self.cx, &self.members, writer, receiver, reserved);
+            if content.rumors && !more_updates {
+                self.rumors.fill_rumors(&mut self.cx, &self.members, writer, receiver, 0);
+            }
+        }
+        if content.updates {
+            for (class, _) in UpdateClass::SHARES {
+                self.members.fill_class(&mut self.cx, writer, class, receiver, room, limits);
+            }
+            if message.is_immediate() {
+                self.members.fill_form(&mut self.cx, writer, Form::Piggyback, 0, limits);
+            }
+        }
+    }
+}
+
+/// Writes the datagrams of the eager push of rumors. They do not wait in the outbox.
+impl Node {
+    /// Whether the datagram that is being written belongs to a stream that may exceed the budgets.
+    const fn is_prepaid(&self, message: Message) -> bool {
+        matches!(message, Message::Rumors) && self.rumors.speedup.is_prepaid
+    }
+
+    /// Writes the next datagram with new rumors. Returns `None` if none is left to forward, or if a budget is used up.
+    fn push_rumors(&mut self, buf: &mut [u8]) -> Option<Transmit> {
+        // A node that has left sends nothing, not even rumors that a budget has delayed.
+        if self.rumors.collects() || !self.cx.is_member() {
+            return None;
+        }
+        loop {
+            if self.rumors.needs_batch() {
+                let has_own = self.members.zones.uses_bridges() && self.rumors.has_new_own_rumor(&self.cx);
+                let bridges = if has_own { self.members.bridges(&self.cx) } else { Bridges::new() };
+                self.rumors.begin_batch(&mut self.cx, &self.members, &bridges);
+            }
+            let ControlFlow::Break(peer) = self.rumors.next_push(&mut self.cx, &self.members) else { continue };
+            let (peer, before) = (peer?, self.rumors.push_progress());
+            if let Some(transmit) = self.write_datagram(&self.members.table.outgoing(peer, Message::Rumors), buf) {
+                if !self.is_prepaid(Message::Rumors) {
+                    self.rumors.budgets.bytes.take(self.cx.now(), transmit.len as u32);
+                }
+                if self.members.zones.is_far(peer) {
+                    self.members.check_bridge(&mut self.cx, peer);
+                }
+                return Some(transmit);
+            }
+            self.rumors.skip_if_stuck(before);
+        }
+    }
+}
+
+/// The number of recent datagrams whose receivers are remembered. A few are enough, because an ICMP port unreachable
+/// arrives within one round trip, which is short within a site.
+const RECENT: usize = 64;
+
+/// The slots of the members to which this node has recently sent datagrams. Their addresses are looked up only when an
+/// unreachable port is reported, not for every datagram.
+#[derive(Debug)]
+pub(crate) struct RecentReceivers([MemberSlot; RECENT]);
+
+impl RecentReceivers {
+    pub(crate) const fn new() -> Self {
+        Self([MemberSlot::NONE; RECENT])
+    }
+
+    /// Notes that this node's `nth` datagram was sent to the member at a slot.
+    pub(crate) const fn note(&mut self, nth: u64, slot: MemberSlot) {
+        self.0[nth as usize % RECENT] = slot;
+    }
+
+    /// Returns the slots of the recent receivers, some of them more than once. A slot may be free by now, or hold
+    /// another member.
+    pub(crate) fn slots(&self) -> impl Iterator<Item = MemberSlot> + '_ {
+        self.0.iter().copied().filter(|slot| *slot != MemberSlot::NONE)
     }
 }

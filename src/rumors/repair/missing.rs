@@ -9,7 +9,7 @@ use super::limits::{RUNS_MAX, waits_for};
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::RumorStart;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
-use crate::members::zones::repair_lottery::RepairKind;
+use crate::members::zones::link_budget::RepairKind;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::rumors::origins::{
     Cause, Gap, LossReports, Mark, RumorRequests, Standing, Start, Step, is_instance_up, settled_sum,

@@ -15,7 +15,7 @@
 use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair};
 use crate::members::Members;
-use crate::members::zones::repair_lottery::{RepairKind, RepairLottery};
+use crate::members::zones::link_budget::{RepairKind, RepairLottery};
 use crate::types::{BootId, Instant, NodeId, Span};
 use crate::wire::RawRumorSync;
 

@@ -17,7 +17,7 @@ pub(crate) mod sync_session;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
 use crate::members::Members;
-use crate::members::zones::repair_lottery::RepairKind;
+use crate::members::zones::link_budget::RepairKind;
 use crate::state::{States, answer, named_log, push_answer, sends_per_entry};
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{

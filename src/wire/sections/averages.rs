@@ -26,7 +26,7 @@ use core::mem::offset_of;
 use zerocopy::little_endian::{F64, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use super::body::Body;
+use super::Body;
 use crate::types::{Flow, FlowReport, Mass};
 
 /// The flags of the section: it answers another one, its sender has chosen the receiver as a neighbour, the two are no

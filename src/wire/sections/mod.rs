@@ -7,13 +7,18 @@
 //! build does not know. This file has the kinds up to 30, which every build knows. Later kinds are extensions:
 //! [`Sections`] yields them as unknown, and [`Sections::extensions`] returns their bytes.
 
-pub(crate) mod averages;
-pub(crate) mod body;
-pub(crate) mod members;
-pub(crate) mod rumors;
-pub(crate) mod sequence;
-pub(crate) mod state;
-pub(crate) mod writer;
+pub(super) mod averages;
+pub(super) mod join;
+pub(super) mod member_repair;
+pub(super) mod probes;
+pub(super) mod rumor_repair;
+pub(super) mod rumors;
+pub(super) mod state_page;
+pub(super) mod state_repair;
+pub(super) mod state_walk;
+pub(super) mod survey;
+pub(super) mod updates;
+pub(super) mod writer;
 
 use core::mem::{offset_of, size_of};
 
@@ -23,33 +28,16 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 use super::header::{Binding, Datagram};
 use crate::types::{DropReason, NodeId, closed_enum};
 use averages::Flows;
-use body::Body;
-use members::ack::RawAck;
-use members::claims::RawClaim;
-use members::cookie::RawCookie;
-use members::hello::RawHello;
-use members::leave::RawLeave;
-use members::listing::Listing;
-use members::nack::RawNack;
-use members::page::RawPage;
-use members::page_request::RawPageRequest;
-use members::ping::RawPing;
-use members::ping_request::RawPingRequest;
-use members::profiles::Profiles;
-use members::sums::RawSums;
-use members::want::RawWant;
-use members::whois::RawWhois;
-use rumors::digests::RawDigest;
-use rumors::ids::RawRumorIds;
-use rumors::page::RumorPage;
-use rumors::payloads::Rumors;
-use rumors::sync::RawRumorSync;
-use state::listing::StateListing;
-use state::page::StatePage;
-use state::sums::RawStateSums;
-use state::survey::{RawSurvey, RawSurveyed};
-use state::walk::{RawStateSpan, RawStateWalk};
-use state::wants::RawStateWant;
+use join::{RawCookie, RawHello, RawPage, RawPageRequest, RawWhois};
+use member_repair::{Listing, RawSums, RawWant};
+use probes::{RawAck, RawLeave, RawNack, RawPing, RawPingRequest};
+use rumor_repair::{RawDigest, RawRumorIds, RawRumorSync, RumorPage};
+use rumors::Rumors;
+use state_page::StatePage;
+use state_repair::{RawStateSums, RawStateWant, StateListing};
+use state_walk::{RawStateSpan, RawStateWalk};
+use survey::{RawSurvey, RawSurveyed};
+use updates::{Profiles, RawClaim};
 
 /// Defines [`Kind`] and [`Section`] from a table with one line for each kind of section: its name, and the type that
 /// reads its body.
@@ -320,4 +308,59 @@ impl<'a> Datagram<'a> {
     pub fn open(&self, binding: &Binding) -> Result<Sections<'a>, DropReason> {
         Sections::check(self.verify(binding)?)
     }
+}
+
+/// A record of fixed size in a section.
+pub trait Record: FromBytes + KnownLayout + Immutable + Unaligned {
+    /// Whether every value in the record is valid. By default it is, because most records cannot hold an invalid value.
+    fn check(&self) -> bool {
+        true
+    }
+}
+
+/// The content of a section, as a view into the datagram.
+pub trait Body<'a>: Sized {
+    /// Whether a section of this kind can hold several records. If not, each record is sent in a section of its own.
+    const HOLDS_MANY: bool = false;
+
+    /// Returns a view of the body, or `None` if its length does not match `count`, the number of records in the section
+    /// header.
+    fn read(count: u8, body: &'a [u8]) -> Option<Self>;
+
+    /// Whether every value in the body is valid.
+    fn check(&self) -> bool;
+}
+
+impl<'a, T: Record> Body<'a> for &'a T {
+    fn read(count: u8, body: &'a [u8]) -> Option<Self> {
+        if count == 1 { T::ref_from_bytes(body).ok() } else { None }
+    }
+
+    fn check(&self) -> bool {
+        (**self).check()
+    }
+}
+
+impl<'a, T: Record> Body<'a> for &'a [T] {
+    const HOLDS_MANY: bool = true;
+
+    fn read(count: u8, body: &'a [u8]) -> Option<Self> {
+        <[T]>::ref_from_bytes(body).ok().filter(|records| records.len() == usize::from(count) && count > 0)
+    }
+
+    fn check(&self) -> bool {
+        self.iter().all(T::check)
+    }
+}
+
+/// Splits the body of a section into a fixed part and the `count` records after it. Returns `None` if the body is
+/// longer or shorter than that.
+pub fn head_and_records<H, R>(count: u8, body: &[u8]) -> Option<(&H, &[R])>
+where
+    H: FromBytes + KnownLayout + Immutable + Unaligned,
+    R: FromBytes + Immutable + Unaligned,
+{
+    let (head, rest) = H::ref_from_prefix(body).ok()?;
+    let records = <[R]>::ref_from_bytes(rest).ok()?;
+    (records.len() == usize::from(count)).then_some((head, records))
 }

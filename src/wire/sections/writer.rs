@@ -5,7 +5,7 @@ use zerocopy::{Immutable, IntoBytes};
 use super::{Kind, RawSection, SECTION_HEADER};
 use crate::seal::{Key, KeyId};
 use crate::wire::header::check_len;
-use crate::wire::{Binding, Header, header, sealed};
+use crate::wire::{Binding, Header, header};
 
 /// Writes a single datagram. Methods that add something return whether there was room. A record that does not fit is
 /// left out as a whole.
@@ -179,7 +179,7 @@ impl<'b> Writer<'b> {
     /// Adds one record that consists of a fixed part and a part of variable length. Returns `false`, and changes
     /// nothing, if it does not fit.
     #[must_use]
-    pub(in crate::wire) fn push_with<T: IntoBytes + Immutable>(&mut self, kind: Kind, fixed: &T, tail: &[u8]) -> bool {
+    pub(super) fn push_with<T: IntoBytes + Immutable>(&mut self, kind: Kind, fixed: &T, tail: &[u8]) -> bool {
         let Some(bytes) = self.make_room(kind, size_of::<T>() + tail.len()) else { return false };
         let (head, rest) = bytes.split_at_mut(size_of::<T>());
         head.copy_from_slice(fixed.as_bytes());
@@ -263,7 +263,7 @@ impl<'b> Writer<'b> {
     /// Makes the last section, which must be of `kind`, longer by `len` bytes. Returns these bytes for the caller to
     /// fill, or `None` if they do not fit.
     #[must_use]
-    pub(in crate::wire) fn grow(&mut self, kind: Kind, len: usize) -> Option<&mut [u8]> {
+    pub(super) fn grow(&mut self, kind: Kind, len: usize) -> Option<&mut [u8]> {
         if !self.can_grow(kind) || len > self.remaining() {
             return None;
         }
@@ -276,7 +276,7 @@ impl<'b> Writer<'b> {
     /// Adds `number` to the 8-byte integer at offset `at` of the last section. Returns `false` if there is no section
     /// yet.
     #[must_use]
-    pub(in crate::wire) fn add_within(&mut self, at: usize, number: u64) -> bool {
+    pub(super) fn add_within(&mut self, at: usize, number: u64) -> bool {
         let Some(begin) = self.open.as_ref().map(|open| open.at) else { return false };
         let Some(bytes) = self.buf.get_mut(begin + at..).and_then(|rest| rest.first_chunk_mut()) else { return false };
         *bytes = u64::from_le_bytes(*bytes).wrapping_add(number).to_le_bytes();
@@ -359,7 +359,7 @@ impl<'b> Writer<'b> {
     pub fn seal(mut self, binding: &Binding, key: &Key) -> usize {
         debug_assert!(self.len <= self.max && self.check == check_len(Some(key.id())));
         self.end_section();
-        sealed::seal(self.buf, (self.header, self.len), binding, key)
+        header::seal(self.buf, (self.header, self.len), binding, key)
     }
 
     /// Returns whether a further record of `kind` can be added to the last section, without a new section header.

@@ -1,7 +1,7 @@
 //! Computes how often a living member is suspected only because datagrams were lost, and how many datagrams a probe
 //! takes.
 //!
-//! The computation follows one probe as `members/probes/direct.rs` sends it:
+//! The computation follows one probe as `members/probes/mod.rs` sends it:
 //! - The prober sends a ping. If no ack arrives, it sends a second ping and asks `helpers` other members to ping the
 //!   target, each twice. Then it sends a third ping.
 //! - If still no ack has arrived and every helper has sent a nack, the prober suspects the target.
