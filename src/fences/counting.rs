@@ -1,13 +1,14 @@
-//! Counts the voters again when the members or the seats have changed.
+//! Counts the voters again when the members, the seats or the declared voters of a running node have changed.
 
 use super::Fences;
-use super::given::binding_time;
+use super::electorate::Declared;
 use super::seats::seating::{Seating, VoterId};
+use super::voting::binding_time;
 use crate::bounded::MemberSlot;
-use crate::config::Standing;
+use crate::config::{SeenVoters, Standing, Voters, VotersError};
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
-use crate::types::Phase;
+use crate::types::{NodeId, Phase};
 
 /// The grace period in which a node learns of the members in a new list of voters, in probe intervals.
 const NEWS_INTERVALS: u32 = 4;
@@ -44,7 +45,7 @@ impl Fences {
     }
 
     /// Compares the next members with a new tag of the voters.
-    pub(super) fn read_tags(&mut self, cx: &mut Context, members: &Members) {
+    fn read_tags(&mut self, cx: &mut Context, members: &Members) {
         self.electorate.take_unread(members).for_each(|slot| self.note_member(members, slot));
         if self.electorate.is_reading() {
             members.sweeps.wake(cx);
@@ -125,5 +126,57 @@ impl Fences {
         if self.ttl.is_some() {
             self.extend_fence(cx, members);
         }
+    }
+
+    /// Returns the agreed list of voters, as this node knows it.
+    pub(crate) const fn seating(&self) -> &Seating {
+        self.agreement.seating()
+    }
+
+    /// Returns the members that have seats.
+    pub(crate) fn seated(&self) -> &[NodeId] {
+        self.electorate.seated()
+    }
+
+    /// Returns this node as a voter.
+    #[cfg(feature = "sim-hooks")]
+    pub(crate) const fn own_seat(&self) -> super::seats::seating::Seat {
+        self.voter.seat()
+    }
+
+    /// Changes the declared number or tag of the voters.
+    pub(crate) fn declare(&mut self, cx: &mut Context, members: &Members, voters: &Voters) -> Result<(), VotersError> {
+        let (declared, max) = (Declared::from(voters), cx.params.limits.members);
+        if voters.count() > max {
+            return Err(VotersError::TooMany { got: voters.count(), max });
+        }
+        self.electorate.declare(members, &declared);
+        self.read_tags(cx, members);
+        if cx.phase() == Phase::Joined {
+            self.hurry(cx);
+        }
+        Ok(())
+    }
+
+    /// Returns how many voters there are, and how many of them this node sees.
+    pub(crate) fn seen_voters(&self) -> SeenVoters {
+        self.former_count.map_or(self.electorate.seen(), |(seen, _)| seen)
+    }
+
+    /// Whether a member has a seat although the member table has forgotten it, and it was not removed.
+    pub(crate) fn has_forgotten_voters(&self, members: &Members) -> bool {
+        self.electorate.forgotten(members).next().is_some()
+    }
+
+    /// Treats such members as if they had left, so that a majority may give up their seats. Returns whether there were any.
+    pub(crate) fn remove_forgotten_voters(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        is_removed: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        let has_removed = self.electorate.remove_forgotten(members, is_removed);
+        self.recount(cx, members);
+        has_removed
     }
 }

@@ -1,11 +1,13 @@
 //! Finds the voters among the members, and which of them hold the seats.
+//!
+//! The [`Census`] keeps all that a count of the voters needs to know, as one bit for each fact and member. A change of a
+//! member updates its bits, so a count reads no member.
 
 use core::ops::Range;
 
 use arrayvec::ArrayString;
 
-use super::census::{Census, Entry};
-use super::seats::choice::Names;
+use super::seats::pacing::Names;
 use super::seats::seating::{SEATS_MAX, Seat, Seating, VoterId};
 use crate::bounded::{Marks, MemberSlot, boxed_slice};
 use crate::config::{SeenVoters, Voters};
@@ -287,5 +289,62 @@ impl Electorate {
             assert_eq!(kept, real, "a change of a member was not reported");
         }
         assert_eq!(self.up_len, self.up.iter().count());
+    }
+}
+
+/// The facts about one member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Entry {
+    pub id: NodeId,
+    /// Whether it has the tag of the voters.
+    pub is_tagged: bool,
+    /// Whether it is up, and can be reached.
+    pub is_up: bool,
+    pub has_left: bool,
+}
+
+/// The facts about all members. A free slot has no bit.
+#[derive(Debug)]
+struct Census {
+    ids: Box<[NodeId]>,
+    taken: Marks<MemberSlot>,
+    pub tagged: Marks<MemberSlot>,
+    pub up: Marks<MemberSlot>,
+    pub left: Marks<MemberSlot>,
+}
+
+impl Census {
+    pub fn new(members: usize) -> Self {
+        let [taken, tagged, up, left] = core::array::from_fn(|_| Marks::new(members));
+        Self { ids: boxed_slice(members, NodeId::from_u64(0)), taken, tagged, up, left }
+    }
+
+    pub const fn memory_bytes(members: usize) -> usize {
+        members * size_of::<NodeId>() + 4 * Marks::memory_bytes(members)
+    }
+
+    #[cfg(feature = "sim-hooks")]
+    pub fn get(&self, slot: MemberSlot) -> Option<Entry> {
+        let [is_tagged, is_up, has_left] = [&self.tagged, &self.up, &self.left].map(|marks| marks.contains(slot));
+        self.id_at(slot).map(|id| Entry { id, is_tagged, is_up, has_left })
+    }
+
+    pub fn id_at(&self, slot: MemberSlot) -> Option<NodeId> {
+        self.taken.contains(slot).then(|| self.ids[slot.index()])
+    }
+
+    pub fn set(&mut self, slot: MemberSlot, entry: Option<Entry>) {
+        self.taken.set(slot, entry.is_some());
+        self.tagged.set(slot, entry.is_some_and(|entry| entry.is_tagged));
+        self.up.set(slot, entry.is_some_and(|entry| entry.is_up));
+        self.left.set(slot, entry.is_some_and(|entry| entry.has_left));
+        if let Some(entry) = entry {
+            self.ids[slot.index()] = entry.id;
+        }
+    }
+
+    /// Returns the members with the tag of the voters that have not left.
+    pub fn voters(&self) -> impl Iterator<Item = MemberSlot> + '_ {
+        self.tagged.combined(&self.left, |tagged, left| tagged & !left)
     }
 }

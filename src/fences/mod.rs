@@ -10,31 +10,22 @@
 //! cannot tell a replaced voter from one that is cut off. A seat belongs to a data folder or to a process, never to a name.
 //! A node that declares voters but has no fence takes part only in that agreement.
 //!
-//! - `voter`: the id of this node as a voter.
-//! - `electorate`: finds the voters among the members. `counting` keeps it current, and `census` has the facts about each member.
-//! - `seats`: the seats and the agreement on them. `reseating` connects it, and `candidates` judges the members for it.
-//! - `voting` gives votes to others, and `given` remembers them.
+//! - `voter`: the id of this node as a voter, and the seats in a snapshot.
+//! - `electorate`: finds the voters among the members. `counting` keeps it current.
+//! - `seats`: the seats and the agreement on them. `reseating` connects it to the members.
+//! - `voting` gives votes to others, and remembers them.
 //! - `requests` asks for votes, and `poll` holds those that have arrived.
-//! - `releases`: asks for the release of members that are down. `inquiry` has the questions of the program.
-//! - `stored`: the seats in a snapshot. `format_1` reads those that are names.
+//! - `releases`: asks for the release of members that are down, or about which the program inquires.
 
-mod candidates;
-mod census;
 mod counting;
-mod declaration;
 mod electorate;
-mod format_1;
-mod given;
-mod inquiry;
-mod lost_holders;
 pub(crate) mod messages;
 mod poll;
 mod releases;
 mod requests;
 mod reseating;
 mod seats;
-pub(crate) mod stored;
-mod voter;
+pub(crate) mod voter;
 mod voting;
 
 use crate::bounded::{MemberSlot, SetQueue};
@@ -44,14 +35,14 @@ use crate::members::Members;
 use crate::members::table::MembershipChange;
 use crate::types::{BootId, Instant, NodeId, Phase, Span};
 use electorate::Electorate;
-use given::GivenVotes;
-use inquiry::Inquiry;
-use lost_holders::LostHolders;
 use poll::Poll;
+use releases::Inquiry;
+use releases::LostHolders;
 use seats::agreement::Agreement;
 use seats::pacing::Pacing;
 use seats::seating::Seating;
 use voter::Voter;
+use voting::GivenVotes;
 
 /// A vote names the voter's list of voters by a hash. This many recent hashes are accepted, since one change of the
 /// list takes three steps.

@@ -2,7 +2,7 @@
 
 use core::ops::Range;
 
-use super::seats::majority::quorum_until;
+use super::seats::agreement::quorum_until;
 use super::seats::seating::{Seat, Seating, VoterId};
 use crate::bounded::{Marks, MemberSlot, boxed_slice};
 use crate::members::table::Table;

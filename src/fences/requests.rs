@@ -2,12 +2,12 @@
 
 use arrayvec::ArrayVec;
 
-use super::given::Vote;
 use super::messages::seating::OwnSeating;
 use super::messages::vote::RawVote;
 use super::messages::vote_request::RawVoteRequest;
 use super::poll::{AT_ONCE, Poll, ReceivedVote};
 use super::seats::seating::SEATS_MAX;
+use super::voting::Vote;
 use super::{Fences, Purpose};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Sender, Timer};

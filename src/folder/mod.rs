@@ -16,7 +16,7 @@ use std::io;
 
 use self::file::{Appender, Content, VERSION};
 use crate::node::{Node, SnapshotPart};
-use crate::snapshot::{RestoreError, outline};
+use crate::snapshot::{self, RestoreError};
 use crate::types::Instant;
 
 /// The names of the two files with snapshots.
@@ -113,7 +113,7 @@ impl core::error::Error for FolderError {}
 /// Whether a file with this beginning and length can be an intact one of a known format.
 #[cfg(feature = "net")]
 pub(crate) fn is_worth_reading(beginning: &[u8], len: u64) -> bool {
-    file::beginning_of_snapshot(beginning).and_then(outline::len_max).is_some_and(|max| len <= max)
+    file::beginning_of_snapshot(beginning).and_then(snapshot::len_max).is_some_and(|max| len <= max)
 }
 
 /// Whether a file has an intact snapshot, or a newer format.
@@ -183,7 +183,7 @@ impl<D: Disk> Folder<D> {
         match &files[newer] {
             Some(Content { records, .. }) => match node.restore(now, wall_ms, records) {
                 // The damaged part may have had keys.
-                Err(RestoreError::OtherName { .. }) if !has_damage && outline::holds_nothing(records) => {}
+                Err(RestoreError::OtherName { .. }) if !has_damage && snapshot::holds_nothing(records) => {}
                 restored => restored.map_err(FolderError::Restore)?,
             },
             None if has_damage => return Err(FolderError::Damaged),

@@ -1,6 +1,6 @@
 //! Divides a fixed number of shards evenly among the members.
 
-use super::rendezvous::KeyHash;
+use super::KeyHash;
 use crate::types::NodeId;
 
 /// A table of a fixed number of shards, each with one owner. The numbers of shards of two members differ by at most

@@ -14,7 +14,6 @@
 //! The offer costs a round trip, but makes "at most once" independent of memory and clocks: only pieces make a record
 //! complete, the asker sends them to one number only, and no number is used twice.
 
-mod admitted;
 mod answering;
 mod asking;
 mod buffer;
@@ -22,7 +21,6 @@ mod exchange;
 mod lane;
 pub(crate) mod messages;
 mod selection;
-mod sending;
 mod transfer;
 mod values;
 
@@ -194,7 +192,7 @@ impl Questions {
     }
 
     /// Whether any exchange is open.
-    pub(crate) fn is_active(&self) -> bool {
+    fn is_active(&self) -> bool {
         self.lanes.iter().any(Lane::is_active)
     }
 

@@ -10,16 +10,15 @@
 //! apply on top of the earlier ones. It has either all members or none, and either all of the node's own records or
 //! none. [`read`] skips the ones that these replace.
 
-mod error;
-pub(crate) mod outline;
-
-pub use error::RestoreError;
+use core::fmt;
 
 use zerocopy::little_endian::{U16, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use crate::types::NAME_MAX;
-use crate::wire::{RawAddr, RawSequence};
+use crate::members::TagsError;
+use crate::seal::KeyId;
+use crate::types::{NAME_MAX, Name};
+use crate::wire::{RawAddr, RawSequence, StatePage};
 
 /// The length of a record's header: its kind and the length of its body.
 pub(crate) const RECORD_HEAD: usize = 5;
@@ -262,3 +261,116 @@ fn read_all<'a>(
         }
     }
 }
+
+/// Whether a snapshot is valid, and has neither an entry nor a tag that was changed while running.
+pub(crate) fn holds_nothing(snapshot: &[u8]) -> bool {
+    let (mut has_entries, mut configured_tags, mut tags) = (false, None, None);
+    let result = read(snapshot, |record| {
+        if record.kind == Kind::Page {
+            let page = record.body.split_first().and_then(|(count, body)| StatePage::checked(*count, body));
+            has_entries |= page.ok_or(record.malformed())?.drafts().next().is_some();
+        } else if record.kind == Kind::ConfiguredTags {
+            configured_tags = Some(record.body);
+        } else if record.kind == Kind::Tags {
+            tags = Some(record.body);
+        }
+        Ok(())
+    });
+    result.is_ok() && !has_entries && tags == configured_tags
+}
+
+/// Returns a length that no snapshot with this beginning reaches with its additions, or `None` if no snapshot begins so.
+///
+/// It follows from the limits of the writer, which may be higher than those of the reader. The factor covers a store
+/// that holds three times its limits, and is copied three times because it keeps changing. Its additions are as long,
+/// and then comes a last one.
+#[cfg(feature = "net")]
+pub(crate) fn len_max(beginning: &[u8]) -> Option<u64> {
+    use zerocopy::FromBytes;
+
+    /// Room for three lists of 700,000 members.
+    const MEMBER_BYTES: u64 = 3 * (32 << 20);
+    /// More than the headers of an entry, of a page and a log of its own, and of its removal.
+    const BYTES_PER_ENTRY: u64 = 192;
+    const FACTOR: u64 = 3 * 16;
+
+    let (begin, _) = RawBegin::read_from_prefix(beginning.get(RECORD_HEAD..)?).ok()?;
+    let [keys, bytes, _, owners] = begin.limits.map(|limit| u64::from(limit.get()));
+    (beginning[0] == Kind::Begin as u8).then_some(MEMBER_BYTES + FACTOR * (bytes + BYTES_PER_ENTRY * (keys + owners)))
+}
+
+/// The reason why a node could not be restored from a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The node has begun to join, or was restored before.
+    Started,
+    /// The snapshot is damaged or incomplete.
+    Malformed {
+        /// The offset of the first record that is not valid.
+        at: usize,
+    },
+    /// A later version has written a record that this version does not know and must not skip.
+    NewerFormat {
+        /// The kind of the record.
+        kind: u8,
+    },
+    /// The snapshot is of a node with another name.
+    OtherName {
+        /// The name in the snapshot.
+        stored: Name,
+    },
+    /// The snapshot is of a cluster with another label.
+    OtherCluster,
+    /// The snapshot shows that all encryption keys of the node were removed from the cluster.
+    KeyRemoved {
+        /// The id of the first one.
+        key: KeyId,
+    },
+    /// The keys do not fit, because a limit is lower than when they were stored.
+    TooLarge {
+        /// The name of the setting as in the configuration, such as `limits.state_keys`.
+        setting: &'static str,
+        /// The value of the setting at this node.
+        ours: u32,
+        /// The value with which the snapshot was written.
+        needed: u32,
+    },
+    /// The tags that were set while running do not fit beside the configured ones.
+    Tags(TagsError),
+}
+
+impl fmt::Display for RestoreError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Started => f.write_str("the node has started already; restore it once, before it joins"),
+            Self::Malformed { at } => write!(f, "the stored state is damaged at byte {at}; use a backup"),
+            Self::NewerFormat { kind } => write!(
+                f,
+                "the stored state has a newer format (a record of kind {kind}); run the version of bruit that wrote it"
+            ),
+            Self::OtherName { stored } => write!(
+                f,
+                "the stored state belongs to a node with another name, {stored}; start with that name, or give each \
+                 node a folder of its own"
+            ),
+            Self::OtherCluster => f.write_str(
+                "the stored state belongs to another cluster; start with the label of that cluster, also accept that \
+                 label if it is being changed, or use an empty folder",
+            ),
+            Self::KeyRemoved { key } => write!(
+                f,
+                "the stored state shows that the encryption key {key} was removed from this cluster; start with the key \
+                 that has replaced it"
+            ),
+            Self::TooLarge { setting, ours, needed } => write!(
+                f,
+                "the stored keys do not fit, because {setting} is {ours} and was {needed} when they were stored; raise \
+                 it again, and remove keys before lowering it"
+            ),
+            Self::Tags(error) => write!(f, "the tags that were set while running cannot be restored: {error}"),
+        }
+    }
+}
+
+impl core::error::Error for RestoreError {}

@@ -15,11 +15,11 @@ use crate::wire::Draft;
 /// The number of entries that a [`Descent`] remembers. To get back to the others, it begins again at its first one.
 const PATH_MAX: usize = 64;
 /// The most entries that go together, because one write replaces them.
-pub(in crate::state) const GOING_MAX: usize = 16;
+pub(super) const GOING_MAX: usize = 16;
 
 /// The way down a chain. Only the entry before it overwrites each of these entries.
 #[derive(Debug, Default)]
-pub(in crate::state) struct Descent {
+pub(super) struct Descent {
     /// Their slots, each with the id of its write.
     path: ArrayVec<(EntrySlot, (LogSlot, u64)), PATH_MAX>,
     /// For the job: the entries that are about to go. A malformed entry below may list them.
@@ -30,7 +30,7 @@ impl Descent {
     /// Drops the writes that the entries in the slots `going` have overwritten, if they would become valid again once
     /// `successor` replaces these entries. Writes in the log under the name of a member that is up stay, since that
     /// member removes them.
-    pub(in crate::state) fn drop_targets(
+    pub(super) fn drop_targets(
         states: &mut States,
         cx: &mut Context,
         going: &[EntrySlot],
@@ -42,7 +42,7 @@ impl Descent {
     /// Like [`Self::drop_targets`], but returns `false` if the budget ends amid a chain. A job goes on with that chain,
     /// and the caller keeps the entries and tries again.
     #[must_use]
-    pub(in crate::state) fn drop_targets_within(
+    pub(super) fn drop_targets_within(
         states: &mut States,
         cx: &mut Context,
         going: &[EntrySlot],
@@ -71,13 +71,13 @@ impl Descent {
     }
 
     /// Returns the budget for an entry of a page. A snapshot is restored without steps, since its pages do not come again.
-    pub(in crate::state) const fn budget_for_page(states: &States) -> Budget {
+    pub(super) const fn budget_for_page(states: &States) -> Budget {
         if states.first_copy.is_restoring() { Budget::new(u32::MAX) } else { states.jobs.step() }
     }
 
     /// Like [`Self::drop_targets_within`], with the budget for an entry of a page.
     #[must_use]
-    pub(in crate::state) fn drop_targets_for_page(
+    pub(super) fn drop_targets_for_page(
         states: &mut States,
         cx: &mut Context,
         going: &[EntrySlot],
@@ -90,7 +90,7 @@ impl Descent {
     /// Drops the writes that would count again once a received contribution takes effect in place of `replaced`, or of its
     /// predecessor if it is held back. Returns `false` if a long chain has to go first.
     #[must_use]
-    pub(in crate::state) fn prepare_replacement(
+    pub(super) fn prepare_replacement(
         states: &mut States,
         cx: &mut Context,
         (log, draft): (LogSlot, &Draft<'_>),
@@ -107,7 +107,7 @@ impl Descent {
 
     /// Like [`Self::prepare_replacement`], for the held-back entry in `slot`. A chain may have arrived while it waited.
     #[must_use]
-    pub(in crate::state) fn prepare_release(
+    pub(super) fn prepare_release(
         states: &mut States,
         cx: &mut Context,
         (slot, former): (EntrySlot, EntrySlot),
@@ -125,7 +125,7 @@ impl Descent {
     /// Drops the chains that this node's next entry in a log does not list, although it replaces the entries above them.
     /// If that takes more than a step, a job goes on, and the error is the number of stamps for which the entry would
     /// need room at least.
-    pub(in crate::state) fn prepare_own_entry(
+    pub(super) fn prepare_own_entry(
         states: &mut States,
         cx: &mut Context,
         (log, key): (LogId, &[u8]),
@@ -143,7 +143,7 @@ impl Descent {
     }
 
     /// Continues the chain that a call has left to the jobs.
-    pub(in crate::state) fn continue_job(states: &mut States, cx: &mut Context, budget: &mut Budget) {
+    pub(super) fn continue_job(states: &mut States, cx: &mut Context, budget: &mut Budget) {
         if !states.descent.path.is_empty() {
             let mut descent = core::mem::take(&mut states.descent);
             let going = descent.going.clone();
@@ -198,7 +198,7 @@ impl Descent {
 }
 
 /// Adds the entries that a contribution in `log` replaces in [earlier generations](earlier_generations) of its owner.
-pub(in crate::state) fn add_earlier_generations(
+pub(super) fn add_earlier_generations(
     store: &Store,
     log: LogId,
     (key, value): (&[u8], &[u8]),
@@ -214,7 +214,7 @@ pub(in crate::state) fn add_earlier_generations(
 }
 
 /// Returns the writes that a contribution in `log` names in earlier generations of the same owner.
-pub(in crate::state) fn earlier_generations(log: LogId, value: &[u8]) -> impl Iterator<Item = Stamp> {
+pub(super) fn earlier_generations(log: LogId, value: &[u8]) -> impl Iterator<Item = Stamp> {
     let named = Contribution::read(value).into_iter().flat_map(|new| new.named_stamps());
     named.filter(move |named| named.owner == log.owner && named.life < log.generation)
 }

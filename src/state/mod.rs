@@ -25,14 +25,12 @@ mod chores;
 mod cleanup;
 pub(crate) mod disk;
 pub(crate) mod encoding;
-mod installed;
 pub(crate) mod jobs;
 pub(crate) mod join;
 pub(crate) mod keeping;
 mod keys;
 mod manifest;
 pub(crate) mod messages;
-mod reader;
 mod repair;
 pub(crate) mod shared;
 mod spread;
@@ -42,22 +40,21 @@ mod surveys;
 #[cfg(feature = "net")]
 pub(crate) use checkpoints::Dropped;
 pub use checkpoints::Folding;
+#[cfg(feature = "net")]
+pub(crate) use keys::changed::{AttributeEntry, SlotContent};
 pub use keys::read::StateView;
 #[cfg(feature = "net")]
-pub(crate) use keys::tapped::TappedKeys;
+pub(crate) use keys::watch::TappedKeys;
 pub use keys::write::Write;
+#[cfg(feature = "net")]
+pub(crate) use keys::write::{COMMIT_KEY, MARKER_KEY};
+#[cfg(feature = "net")]
+pub(crate) use keys::write_all::{AttributeChange, WriteAll, check_attribute};
 pub use shared::values::{SharedContribution, SharedValue};
 pub use shared::{SharedOp, SharedWrite};
 pub(crate) use spread::receive_pages::PageResult;
 pub use store::Stamp;
 pub use surveys::survey::{Coverage, Inability};
-
-#[cfg(feature = "net")]
-pub(crate) use keys::{
-    changed::{AttributeEntry, SlotContent},
-    groups::{COMMIT_KEY, MARKER_KEY},
-    write_all::{AttributeChange, WriteAll, check_attribute},
-};
 
 use arrayvec::ArrayVec;
 
@@ -67,39 +64,34 @@ use crate::context::{Context, Message, Outgoing, Sender};
 use crate::measure::Histogram;
 use crate::members::zones::link_budget::RepairLottery;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::types::Instant;
+use crate::types::{Instant, NodeId};
 use crate::wire::StateWant;
+use announcements::Resets;
 use chains::Descent;
 use checkpoints::Folds;
 use chores::Chores;
-use cleanup::capacity::Forgetting;
+use cleanup::capacity::{Forgetting, Scans};
 use cleanup::expiry::Scrub;
-use cleanup::full_store::Scans;
-use cleanup::garbage::Garbage;
-use cleanup::reset::Resets;
+use cleanup::logs::Garbage;
+use disk::Kept;
 use disk::estimates::Estimates;
-use disk::kept::Kept;
-use installed::Installed;
 use jobs::Jobs;
 use join::bootstrap::{Copied, FirstCopy};
 use join::peer_check::PeerCheck;
 use keeping::Keeping;
-use keys::generations::Generations;
-use keys::listeners::Listeners;
-use keys::watch::Watches;
-use reader::Reader;
-use repair::fetch::Fetching;
-use repair::forgotten_gaps::GapSearch;
+use keys::watch::{Listeners, Watches};
+use manifest::Installed;
+use repair::fetch::{Fetching, GapSearch};
 use repair::missing_versions::Gaps;
 use repair::serve::Serving;
-use repair::sync::SyncStatus;
-use repair::sync_session::Session;
-use shared::returns::Returns;
+use repair::sync::{Session, SyncStatus};
+use shared::cleaning::Returns;
 use shared::unsets::Unsets;
 use shared::writer_logs::{RECENT_LOGS, WriterLogs};
+use spread::gossip::Gossip;
 use spread::long_entries::Assembly;
-use spread::pending::Gossip;
-use store::{LogId, SENDS_DONE, Store};
+use spread::own_pages::Generations;
+use store::{HEADER_KEY, LogId, SENDS_DONE, Store};
 use surveys::survey::{Survey, SurveyOfOne};
 
 /// The replicated state of a node, and the work on it that is in progress.
@@ -142,7 +134,7 @@ pub(crate) struct States {
     /// The time at which this node last joined. Until it has joined, the time at which it was created.
     joined_at: Instant,
     pub listeners: Listeners,
-    /// Whether this process has written a [group](keys::groups) of attributes.
+    /// Whether this process has written a [group](keys::write) of attributes.
     writes_groups: bool,
     /// The next deadline of each entry slot: the entry enters the fingerprint or expires, a replaced entry leaves the
     /// fingerprint, or an entry of a shared key is checked for being obsolete.
@@ -324,4 +316,30 @@ fn sends_per_entry(cx: &Context, members: &Members) -> u32 {
 /// Returns the id of the log of this node's name and present generation.
 fn named_log(cx: &Context, members: &Members) -> LogId {
     LogId { owner: cx.me.id, generation: members.table.get(LOCAL_SLOT).incarnation.generation() }
+}
+
+/// The store, with all that decides which of its entries count.
+#[derive(Clone, Copy)]
+pub(crate) struct Reader<'a> {
+    pub store: &'a Store,
+    pub estimates: &'a Estimates,
+    installed: &'a Installed,
+}
+
+impl Reader<'_> {
+    /// Returns the version up to which a log has no gap here. If a checkpoint has replaced the log, returns the version
+    /// up to which the checkpoint includes it.
+    pub fn watermark(self, owner: NodeId, generation: u32) -> u64 {
+        let held = self.store.find_log(owner, generation).map(|log| self.store.log(log).complete);
+        held.unwrap_or_else(|| self.installed.folded_version(self.store, LogId { owner, generation }))
+    }
+
+    /// Returns the number of entries in the store that have not lapsed and are not overwritten, without the headers of logs.
+    pub(crate) fn live_len(self) -> u32 {
+        self.store
+            .held_slots()
+            .filter(|slot| !self.estimates.has_lapsed(*slot) && self.store.key(*slot) != HEADER_KEY)
+            .filter(|slot| self.held_at(*slot).is_none_or(|held| !self.is_superseded(&held)))
+            .count() as u32
+    }
 }

@@ -7,8 +7,7 @@ use stateright::{Model, Property};
 
 use crate::network::{Hosts, Message, Packed, seat};
 use crate::promises;
-use crate::seats::agreement::{Agreement, Received, Restraints};
-use crate::seats::majority::quorum_until;
+use crate::seats::agreement::{Agreement, Received, Restraints, quorum_until};
 use crate::seats::seating::{Seat, Seating};
 use crate::types::Instant;
 

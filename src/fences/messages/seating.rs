@@ -36,12 +36,12 @@ pub const BINDING: u8 = 4;
 pub const RESIGNS: u8 = 8;
 
 /// The length of the longest body.
-pub(in crate::fences) const LEN_MAX: usize = size_of::<RawSeating>() + 2 * SEATS_MAX * size_of::<RawSeat>();
+pub(crate) const LEN_MAX: usize = size_of::<RawSeating>() + 2 * SEATS_MAX * size_of::<RawSeat>();
 
 /// The fixed part of the section, in front of the seats.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
-pub(in crate::fences) struct RawSeating {
+pub(crate) struct RawSeating {
     voter: U64,
     origin: U64,
     forced: U32,
@@ -56,7 +56,7 @@ pub(in crate::fences) struct RawSeating {
 
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug)]
 #[repr(C)]
-pub(in crate::fences) struct RawSeat {
+pub(crate) struct RawSeat {
     member: U64,
     voter: U64,
 }
@@ -73,7 +73,7 @@ pub struct SeatingSection<'a> {
 }
 
 impl RawSeating {
-    pub(in crate::fences) fn new(seating: &Seating, voter: VoterId, flags: u8) -> Self {
+    pub(crate) fn new(seating: &Seating, voter: VoterId, flags: u8) -> Self {
         Self {
             voter: voter.0.into(),
             origin: seating.lineage.origin.into(),
@@ -91,7 +91,7 @@ impl RawSeating {
 
 impl RawSeat {
     /// Returns the seats, and then the proposed ones.
-    pub(in crate::fences) fn all_of(seating: &Seating) -> impl Iterator<Item = Self> + '_ {
+    pub(crate) fn all_of(seating: &Seating) -> impl Iterator<Item = Self> + '_ {
         let raw = |seat: &Seat| Self { member: seat.member.as_u64().into(), voter: seat.voter.0.into() };
         seating.seats.iter().chain(&seating.proposal).map(raw)
     }

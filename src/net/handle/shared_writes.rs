@@ -11,7 +11,7 @@ use crate::net::error::CommandError;
 use crate::net::values::keys::Merged;
 use crate::net::wall_clock::wall_ms;
 use crate::node::{Input, Node};
-use crate::state::shared::additions::CHUNK;
+use crate::state::shared::set_elements::CHUNK;
 use crate::state::{SharedOp, SharedValue, SharedWrite};
 use crate::types::{Class, MergeRule, Refusal, Span};
 

@@ -15,7 +15,7 @@ use arrayvec::ArrayVec;
 use super::Node;
 use crate::config::PROFILE_BYTES_MAX;
 use crate::events::Notice;
-use crate::fences::stored::StoredMark;
+use crate::fences::voter::StoredMark;
 use crate::members::table::encode_tags;
 use crate::members::{LOCAL_SLOT, TagsError};
 use crate::seal::KeyId;

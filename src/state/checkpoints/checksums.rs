@@ -8,11 +8,11 @@ use super::Job;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
+use crate::state::Reader;
 use crate::state::States;
 use crate::state::encoding::Target;
-use crate::state::installed::has_merged;
 use crate::state::manifest::Checkpoint;
-use crate::state::reader::Reader;
+use crate::state::manifest::has_merged;
 use crate::state::shared::values::{Held, checksum_of, hash_of};
 use crate::state::store::{Budget, LogKind, Stamp};
 use crate::wire::RawSequence;
@@ -52,17 +52,12 @@ impl Shares {
 
 impl<'a> Reader<'a> {
     /// Whether the installed checkpoint says that its leader had an unset, which was written before the horizon.
-    pub(in crate::state) fn is_applied(self, unset: Stamp) -> bool {
+    pub(crate) fn is_applied(self, unset: Stamp) -> bool {
         self.installed.get().is_some_and(|it| unset.version <= it.version_of(self.store, unset.log()))
     }
 
     /// Returns the total of a checkpoint that an unset cancels, alone or with the parts before it in its log.
-    pub(super) fn cancelled_by(
-        self,
-        checkpoint: &Checkpoint,
-        unset: &Held<'a>,
-        budget: &mut Budget,
-    ) -> Option<EntrySlot> {
+    fn cancelled_by(self, checkpoint: &Checkpoint, unset: &Held<'a>, budget: &mut Budget) -> Option<EntrySlot> {
         let store = self.store;
         let total = store.contributions_by(checkpoint.id, unset.key).find_map(|slot| self.decoded(slot))?;
         let is_merged = |write: &Stamp| has_merged(checkpoint, store, write);
@@ -85,7 +80,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether the entry in a slot unsets writes that the installed checkpoint has merged into a total, which still counts.
-    pub(super) fn is_late_unset(self, slot: EntrySlot) -> bool {
+    fn is_late_unset(self, slot: EntrySlot) -> bool {
         let Some((checkpoint, unset)) = self.installed.id().zip(self.held_at(slot).filter(is_unset_of_totals)) else {
             return false;
         };

@@ -8,10 +8,10 @@ use crate::config::Limits;
 use crate::context::Context;
 use crate::events::{Key, Notice};
 use crate::measure::Counters;
+use crate::state::Reader;
 use crate::state::encoding::DurableKey;
-use crate::state::installed::replaces;
+use crate::state::manifest::replaces;
 use crate::state::manifest::{Checkpoint, Line};
-use crate::state::reader::Reader;
 use crate::state::shared::values::{Held, is_set};
 use crate::state::store::{FEW, Log, LogId, LogKind, Shape, Stamp, Store};
 use crate::types::{BootId, Instant, MergeRule, NodeId};
@@ -153,7 +153,7 @@ impl Dropped {
     }
 
     /// Reports the write in a slot as dropped.
-    pub(in crate::state) fn report(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
+    pub(crate) fn report(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
         let writer = keys.store.writer_of(keys.store.stamp_of(slot).log()).map(|writer| writer.id);
         self.push(DurableKey::shown(keys.store.key(slot)), writer);
         counters.state_writes_dropped += 1;
@@ -161,7 +161,7 @@ impl Dropped {
 
     /// Tells the program that the write in a slot is lost, unless another one has overwritten it anyway, or is later under the rule `Latest`. That does
     /// not count if `is_lost` says that the other one goes too.
-    pub(in crate::state) fn report_unless_overwritten(
+    pub(crate) fn report_unless_overwritten(
         &mut self,
         counters: &mut Counters,
         keys: Reader<'_>,
@@ -215,7 +215,7 @@ impl Dropped {
     }
 
     /// Reports a contribution that reappears, because the checkpoint that had folded its log has lost against a concurrent one.
-    pub(in crate::state) fn report_if_back(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
+    pub(crate) fn report_if_back(&mut self, counters: &mut Counters, keys: Reader<'_>, slot: EntrySlot) {
         let record = keys.store.log(keys.store.get(slot).log());
         let is_back = |rival: Rival| record.id().era() <= rival.era && record.owner_down_since >= rival.lost_at;
         if self.rival.is_some_and(is_back) && record.id().kind().is_of_writer() && keys.held_at(slot).is_some() {

@@ -1,20 +1,20 @@
 //! A store with logs of counters, for the unit tests of folds.
 
-use super::horizon::{Changes, Logs};
-use super::lineage::Ranks;
+use super::make::Ranks;
 use super::make::{Maker, Next};
 use super::selection::FoldMarks;
+use super::selection::{Changes, Logs};
 use crate::bounded::LogSlot;
 use crate::config::Limits;
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::Members;
 use crate::members::tests::lone_node;
+use crate::state::Reader;
 use crate::state::disk::estimates::Estimates;
 use crate::state::encoding::{ContributionHead, ContributionWriter};
-use crate::state::installed::Installed;
 use crate::state::manifest::Checkpoint;
-use crate::state::reader::Reader;
+use crate::state::manifest::Installed;
 use crate::state::shared::values::Held;
 use crate::state::store::{Born, Budget, LogId, LogKind, Store};
 use crate::types::{Class, Instant, MergeRule, Span};

@@ -12,8 +12,8 @@ use crate::context::Context;
 use crate::members::Members;
 use crate::state::States;
 use crate::state::chains::Descent;
-use crate::state::installed::{Ancestry, replaces};
 use crate::state::manifest::Checkpoint;
+use crate::state::manifest::{Ancestry, replaces};
 use crate::state::shared::overwriting::is_total;
 use crate::state::store::{Budget, EntryStage, LogId, LogKind, Stamp, Stop, Tour};
 
@@ -58,7 +58,7 @@ struct LogPlan {
 
 impl States {
     /// Begins to install the log in a slot if it is a checkpoint that has just become complete.
-    pub(in crate::state) fn install_if_complete(&mut self, cx: &mut Context, log: LogSlot) {
+    pub(crate) fn install_if_complete(&mut self, cx: &mut Context, log: LogSlot) {
         let id = self.store.log(log).id();
         if !self.installed.is_pending(id) {
             return;
@@ -83,7 +83,7 @@ impl States {
     }
 
     /// Takes the next steps of the installation, if there is one.
-    pub(in crate::state) fn continue_install(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
+    pub(crate) fn continue_install(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         while let Some(mut install) = self.folds.install.filter(|_| budget.left() > 0) {
             let next = self.install_step(cx, members, &mut install, budget);
             self.folds.install = next.map(|stage| Install { stage, ..install });

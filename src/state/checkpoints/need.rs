@@ -4,11 +4,11 @@
 //! the store is filled to [`FOLD_AT_PERCENT`], has `limits.state_owners` logs, or has refused an entry.
 
 use super::checksums::is_unset_of_totals;
-use super::horizon::{Changes, Horizon, Logs};
+use super::selection::{Changes, Horizon, Logs};
 use super::selection::{FoldMarks, Selection, is_replaceable};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::config::Limits;
-use crate::state::reader::Reader;
+use crate::state::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::writer_logs::ERA_MAX;
 use crate::state::store::{Budget, LogId, LogKind, Stop, Store, Tour, sample_logs};

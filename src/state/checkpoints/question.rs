@@ -1,15 +1,19 @@
 //! Asks all members before a [fold](super), and answers that question.
 //!
-//! The *leader* sends a [digest](super::digest) of its logs. A member that has the same one confirms, and tells its own
-//! [horizon](super::horizon). It promises nothing and stores nothing, so another leader can begin at any time.
+//! The *leader* sends a digest of its logs. A member that has the same one confirms, and tells its own
+//! [horizon](super::selection). It promises nothing and stores nothing, so another leader can begin at any time.
 //!
 //! Any member may lead. The longest-running one knows of the most absences, so it wins against other leaders, and takes
 //! over from one that has started too late to know an absence.
+//!
+//! # The digest
+//! The digest has the installed checkpoint and the id of each writer log up to an era, because a checkpoint voids those
+//! that it does not list. If the writer is not up, it also has the last version. A log that grows during the pass does no
+//! harm: at the leader, it is then too young for the fold.
 
 use super::checksums::UnsetsOfTotals;
-use super::digest::Digest;
-use super::horizon::Horizon;
 use super::need::{Change, Check, Outcome};
+use super::selection::{Horizon, Logs};
 use super::{Folds, Job};
 use crate::bounded::{Marks, MemberSlot, marked};
 use crate::context::{Context, Sender};
@@ -18,8 +22,9 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::messages::fold_request::{Asking, RawFoldRequest};
 use crate::state::messages::fold_vote::RawFoldVote;
-use crate::state::store::Budget;
+use crate::state::store::{Budget, LogId, Stop, Tour};
 use crate::types::{Instant, Name, NodeId, Span};
+use crate::wire::shared_hash;
 
 /// The maximum number of members that are asked in a gossip interval.
 const ASKED_PER_INTERVAL: usize = 128;
@@ -180,7 +185,7 @@ impl States {
 impl FoldSteps<'_> {
     /// Continues the pass over the store that a fold waits for, and then takes the step that has waited. `has_majority`
     /// is `false` if this node is [stranded](crate::Node::stranded).
-    pub(in crate::state) fn continue_fold(&mut self, has_majority: bool, budget: &mut Budget) {
+    pub(crate) fn continue_fold(&mut self, has_majority: bool, budget: &mut Budget) {
         if self.states.folds.reports_at.is_some_and(|at| at <= self.cx.now())
             && UnsetsOfTotals::new(self.states, self.cx, self.members).report_late_unsets(budget).is_some()
         {
@@ -357,5 +362,35 @@ fn confirm(cx: &mut Context, members: &Members, leader: Sender, nonce: u32) {
 fn answer(cx: &mut Context, leader: Sender, vote: RawFoldVote) {
     if let Err(reason) = cx.answer(leader, vote.into()) {
         cx.counters.count_drop(reason);
+    }
+}
+
+/// A [job](crate::state::jobs) that computes the digest.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Digest {
+    pub era: u32,
+    tour: Tour,
+    sum: u64,
+}
+
+impl Digest {
+    pub fn new(era: u32) -> Self {
+        Self { era, tour: Tour::default(), sum: 0 }
+    }
+
+    /// Takes a step. Returns the digest after the last one.
+    pub fn step(&mut self, logs: Logs<'_>, budget: &mut Budget) -> Option<u64> {
+        let store = logs.keys.store;
+        while let Stop::Log(log) = self.tour.next(store, budget)? {
+            let (id, complete) = (store.log(log).id(), store.log(log).complete);
+            if id.kind().is_of_writer() && id.era() <= self.era && complete > 0 {
+                budget.spend(2 * Budget::SEARCH);
+                // Watermarks can differ for good, if the last entries of a log have expired before they reached everyone.
+                let last = store.last_up_to(log, complete).filter(|_| !logs.is_running(log));
+                let stamp = id.at(last.map_or(0, |slot| store.get(slot).version()));
+                self.sum = self.sum.wrapping_add(shared_hash(&stamp.to_bytes()).as_u64());
+            }
+        }
+        Some(self.sum.wrapping_add(shared_hash(&LogId::encode(logs.keys.installed.id())).as_u64()))
     }
 }

@@ -3,17 +3,17 @@
 use crate::bounded::EntrySlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
+use crate::state::Reader;
 use crate::state::States;
 use crate::state::chores::Chore;
-use crate::state::reader::Reader;
 use crate::state::repair::missing_versions::Gaps;
-use crate::state::shared::returns::Returns;
+use crate::state::shared::cleaning::Returns;
 use crate::state::store::{Budget, Entry, EntryStage, LogKind, Store};
 use crate::types::{Instant, Span};
 
 /// The progress of the periodic check for memory errors.
 #[derive(Debug)]
-pub(in crate::state) struct Scrub {
+pub(crate) struct Scrub {
     slot: EntrySlot,
 }
 
@@ -32,7 +32,7 @@ impl Scrub {
 
 impl Reader<'_> {
     /// Returns the time at which an entry lapses or is removed, but no time in the past.
-    pub(in crate::state) fn ends_at(self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Instant> {
+    pub(crate) fn ends_at(self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Instant> {
         let lifetime = lifetime(self.store, cx, slot, entry)?;
         let end = match self.estimates.certain_end(slot, lifetime) {
             Some(certain) if self.estimates.has_lapsed(slot) => certain,
@@ -51,7 +51,7 @@ impl Reader<'_> {
 
 impl States {
     /// Marks an entry as [settled](crate::state) if it is old enough. Then sets its next deadline, such as its expiry.
-    pub(in crate::state) fn settle_or_schedule(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
+    pub(crate) fn settle_or_schedule(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
         let now = cx.now();
         let settle = members.settle_time();
         let entry = *self.store.get(slot);
@@ -142,7 +142,7 @@ impl States {
     }
 
     /// Continues the jobs that only tidy up.
-    pub(in crate::state) fn continue_cleanup(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
+    pub(crate) fn continue_cleanup(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         loop {
             let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
             let Some(slot) = self.forgetting.next(keys, cx, members, budget) else { break };
@@ -188,7 +188,7 @@ impl States {
 
     /// Notes that a memory error has changed an entry. No snapshot ends from now on, and the next tick stops the node.
     #[cold]
-    pub(in crate::state) fn note_damage(&mut self, cx: &mut Context) {
+    pub(crate) fn note_damage(&mut self, cx: &mut Context) {
         self.is_damaged = true;
         cx.arm(Timer::StateWork, cx.now());
     }

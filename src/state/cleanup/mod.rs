@@ -1,8 +1,5 @@
-//! Removes entries: expired ones, those of owners that are gone, tombstones in a full store, and all in a reset.
+//! Removes entries: expired ones, the logs that have ended, and tombstones when room is short.
 
 pub(super) mod capacity;
 pub(super) mod expiry;
-pub(super) mod full_store;
-pub(super) mod garbage;
-mod owners;
-pub(super) mod reset;
+pub(super) mod logs;

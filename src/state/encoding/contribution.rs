@@ -4,7 +4,7 @@
 //!  0  merge rule u8      1  flags u8      2  number of stamps u8      3  length of the steps u8      4  hybrid clock u64
 //! 12  stamps, 18 bytes each: id of a member u64, its generation u32, version of a write in 6 bytes
 //! ..  content: a value, the amounts of a counter, or the elements of a set
-//! ..  the [steps](crate::state::shared::steps) of a maximum or a minimum
+//! ..  the [steps](crate::state::encoding::extremes) of a maximum or a minimum
 //! ```
 //!
 //! Flag 1 means that the writer has unset the key. Flag 2 occurs only with flag 1, and makes the contribution a
@@ -42,7 +42,7 @@ use core::num::NonZeroU64;
 
 use arrayvec::ArrayVec;
 
-use super::stamp::Stamp;
+use super::ids::Stamp;
 use crate::types::MergeRule;
 use crate::wire::RawSequence;
 
@@ -169,7 +169,7 @@ impl<'a> Contribution<'a> {
         &self.raw[HEAD..HEAD + usize::from(self.raw[STAMP_COUNT_AT]) * Stamp::LEN]
     }
 
-    /// Returns the [steps](crate::state::shared::steps) of a maximum or a minimum.
+    /// Returns the [steps](crate::state::encoding::extremes) of a maximum or a minimum.
     pub fn encoded_steps(&self) -> &'a [u8] {
         &self.raw[self.raw.len() - usize::from(self.raw[STEPS_LEN_AT])..]
     }
@@ -318,7 +318,7 @@ impl<'b> ContributionWriter<'b> {
         })
     }
 
-    /// Like [`Self::with`], for a maximum or a minimum with encoded [steps](crate::state::shared::steps).
+    /// Like [`Self::with`], for a maximum or a minimum with encoded [steps](crate::state::encoding::extremes).
     pub fn with_steps(head: &ContributionHead, buf: &'b mut [u8], value: &[u8], steps: &[u8]) -> Option<Self> {
         let writer = Self::new(head, buf, |rest| {
             let (first, second) = rest.get_mut(..value.len() + steps.len())?.split_at_mut(value.len());

@@ -8,7 +8,7 @@
 use arrayvec::ArrayVec;
 
 use super::contribution::HEAD;
-use super::stamp::Stamp;
+use super::ids::Stamp;
 use crate::types::NodeId;
 use crate::wire::{KEY_MAX, STORED_KEY_MAX};
 

@@ -17,7 +17,7 @@
 //! The ids at the end say who added each of them. A removal refers to the member that added the element, and the byte 1
 //! shows this. Without that byte it is *inexact*, and may refer to the member that has taken the element over.
 
-use super::log_id::LogId;
+use super::ids::LogId;
 use crate::types::NodeId;
 
 /// A format marker after the removals of an encoded set. It says that each removal identifies its element by the member

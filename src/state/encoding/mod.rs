@@ -3,15 +3,14 @@
 mod contribution;
 mod durable;
 mod elements;
-mod greater;
-mod log_id;
-mod stamp;
+pub(crate) mod extremes;
+mod ids;
 
 pub(crate) use contribution::{
     AccountCopy, Contribution, ContributionHead, ContributionWriter, LOGICAL_BITS, Target, counter_content,
 };
 pub(crate) use durable::{DURABLE_VALUE_EXTRA, DurableKey, durable_clock, generation_in};
 pub(crate) use elements::{Dot, Elements, ElementsWriter, Removals, SET_GROWTH, element_len_max, elements_of};
-pub use greater::greater;
-pub(crate) use log_id::{LogId, LogKind};
-pub use stamp::Stamp;
+pub use extremes::greater;
+pub use ids::Stamp;
+pub(crate) use ids::{LogId, LogKind};

@@ -1,9 +1,9 @@
 //! Hands out the entries that have changed, so that a driver can keep a copy of all keys.
 
-use super::groups::{COMMIT_KEY, MARKER_KEY};
+use super::write::{COMMIT_KEY, MARKER_KEY};
 use crate::bounded::EntrySlot;
+use crate::state::Reader;
 use crate::state::encoding::DurableKey;
-use crate::state::reader::Reader;
 use crate::state::store::{LogKind, Stamp, Time};
 use crate::types::Instant;
 

@@ -2,12 +2,7 @@
 
 #[cfg(feature = "net")]
 pub(super) mod changed;
-pub(super) mod generations;
-pub(super) mod groups;
-pub(super) mod listeners;
 pub(crate) mod read;
-#[cfg(feature = "net")]
-pub(super) mod tapped;
 pub(crate) mod watch;
 pub(crate) mod write;
 #[cfg(feature = "net")]

@@ -4,9 +4,9 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::StateRef;
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::Reader;
 use crate::state::chores::{Chore, Chores};
 use crate::state::encoding::DurableKey;
-use crate::state::reader::Reader;
 use crate::state::store::{LogId, Stamp};
 use crate::state::{States, named_log};
 use crate::types::{Class, Instant, NodeId, Span, debug_with_excerpt};
@@ -94,7 +94,7 @@ impl<'a> Reader<'a> {
 
     /// Describes an ephemeral entry that has appeared or disappeared without a write. If its owner has restarted or is
     /// forgotten, the entry is gone for good, which counts as a plain removal.
-    pub(in crate::state) fn change_with_owner(
+    pub(crate) fn change_with_owner(
         self,
         chores: &Chores,
         cx: &Context,
@@ -118,19 +118,19 @@ impl<'a> Reader<'a> {
 impl States {
     /// Reports a change if the program sees the entry and watches its key. `removed` says that the key has no
     /// value any more.
-    pub(in crate::state) fn emit_changed(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
+    pub(crate) fn emit_changed(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
         if self.is_watched(slot) && self.reader().is_shown(slot) {
             self.report_change(cx, slot, removed);
         }
     }
 
     /// Whether anybody watches the key of an entry.
-    pub(in crate::state) fn is_watched(&self, slot: EntrySlot) -> bool {
+    pub(crate) fn is_watched(&self, slot: EntrySlot) -> bool {
         self.listeners.any(|watches| watches.matches(DurableKey::shown(self.store.key(slot))))
     }
 
     /// Like [`Self::emit_changed`], but also for an entry that the program does not see.
-    pub(in crate::state) fn report_change(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
+    pub(crate) fn report_change(&mut self, cx: &mut Context, slot: EntrySlot, removed: bool) {
         if let Some(changed) = self.is_watched(slot).then(|| self.reader().change_by(slot, removed)).flatten() {
             self.listeners.report(cx, changed);
         }

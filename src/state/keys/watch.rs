@@ -1,13 +1,64 @@
-//! The keys and prefixes whose changes are reported to the program.
+//! Passes the changes of keys to those who watch them: the program, which watches keys and prefixes, and a second reader
+//! beside it. The changes for that reader do not pass through the queue of events, so they cannot displace an event of
+//! the program.
 
 use arrayvec::ArrayVec;
 
 use crate::bounded::boxed_slice;
+use crate::context::Context;
+use crate::events::{Event, StateRef};
 use crate::wire::KEY_MAX;
+
+/// The most changes that one input can report. Further ones are counted as lost.
+#[cfg(feature = "net")]
+const CHANGES_MAX: usize = 256;
+
+/// The program and a second reader, each with its watches.
+#[derive(Debug)]
+pub(crate) struct Listeners {
+    pub watches: Watches,
+    /// The watches of a second reader, once the driver has provided their memory.
+    #[cfg(feature = "net")]
+    pub tapped: Option<Box<TappedKeys>>,
+}
+
+impl Listeners {
+    pub fn new(watches: usize) -> Self {
+        Self {
+            watches: Watches::new(watches),
+            #[cfg(feature = "net")]
+            tapped: None,
+        }
+    }
+
+    /// Whether anybody has watches that `accepts` accepts.
+    pub fn any(&self, accepts: impl Fn(&Watches) -> bool) -> bool {
+        #[cfg(feature = "net")]
+        if self.tapped.as_ref().is_some_and(|tapped| tapped.watches.len() > 0 && accepts(&tapped.watches)) {
+            return true;
+        }
+        self.watches.len() > 0 && accepts(&self.watches)
+    }
+
+    /// Reports a change to those who watch its key, unless the key is reserved.
+    pub fn report(&mut self, cx: &mut Context, changed: StateRef) {
+        let key = changed.key.as_bytes();
+        if key.starts_with(&[0]) {
+            return;
+        }
+        if self.watches.matches(key) {
+            cx.emit(Event::Changed(changed));
+        }
+        #[cfg(feature = "net")]
+        if let Some(tapped) = self.tapped.as_mut().filter(|tapped| tapped.watches.matches(key)) {
+            tapped.note(changed);
+        }
+    }
+}
 
 /// A watched key, or a prefix whose keys are all watched.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::state) struct Watch {
+pub(crate) struct Watch {
     text: ArrayVec<u8, KEY_MAX>,
     /// Whether only the key `text` is watched, and not all keys that begin with it.
     is_key: bool,
@@ -111,6 +162,27 @@ impl Watches {
             (list, bound) = (earlier, (&key[..common], false));
         }
         list.first().is_some_and(|watch| watch.matches(key))
+    }
+}
+
+/// The prefixes that the second reader watches, and the changes that the driver has not taken yet.
+#[derive(Debug)]
+#[cfg(feature = "net")]
+pub(crate) struct TappedKeys {
+    pub watches: Watches,
+    pub changes: ArrayVec<StateRef, CHANGES_MAX>,
+    pub lost: u64,
+}
+
+#[cfg(feature = "net")]
+impl TappedKeys {
+    /// Creates an empty list with room for `watches` prefixes.
+    pub(crate) fn new(watches: usize) -> Box<Self> {
+        Box::new(Self { watches: Watches::new(watches), changes: ArrayVec::new(), lost: 0 })
+    }
+
+    pub(super) fn note(&mut self, changed: StateRef) {
+        self.lost += u64::from(self.changes.try_push(changed).is_err());
     }
 }
 

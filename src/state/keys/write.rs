@@ -1,4 +1,15 @@
 //! Writes entries to the logs of this node: its own keys, and its contributions to shared keys.
+//!
+//! # Groups
+//! Writes several attributes as one *group*, which the views of all members show as a whole or not at all.
+//!
+//! A page leaves out superseded entries, so even a log without gaps may hold only a part of a group. Two reserved
+//! entries let a reader find that out. Members that do not know them store and forward them like any other.
+//!
+//! - The *marker* precedes the first group of a process. It is never superseded, so a replica that holds an entry of a
+//!   group, and has no gap before it, also holds the marker.
+//! - The *commit* follows each later write or group. Its value is the sum of the hashes of the log's
+//!   [plain](crate::state::store::Store::is_plain) entries. A replica with the same sum has all of them.
 
 use super::watch::Watches;
 use crate::bounded::{EntrySlot, LogSlot};
@@ -15,7 +26,12 @@ use crate::types::{Class, Phase, Refusal, Span};
 use crate::wire::{Draft, KEY_MAX, Nature, RawSequence, STORED_KEY_MAX, StateWant};
 
 /// Each writer of a shared key adds an entry, so members may write such entries up to this many eighths of the limits.
-pub(in crate::state) const WITH_WRITERS_EIGHTHS: usize = 11;
+pub(crate) const WITH_WRITERS_EIGHTHS: usize = 11;
+
+/// The key of the marker.
+pub(crate) const MARKER_KEY: &[u8] = b"\0groups";
+/// The key of the commit.
+pub(crate) const COMMIT_KEY: &[u8] = b"\0commit";
 
 /// A write to one of this node's own keys.
 #[derive(Clone, Copy)]
@@ -38,7 +54,7 @@ pub struct Write<'a> {
 
 /// The limit that applies to a write of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) enum Room {
+pub(crate) enum Room {
     /// The configured limits for new writes.
     ToWrite,
     /// The whole capacity of the store, including the reserve for the writes of other members.
@@ -46,12 +62,12 @@ pub(in crate::state) enum Room {
 }
 
 /// Converts a time to live to milliseconds, where 0 means none.
-pub(in crate::state) fn ttl_ms(ttl: Option<Span>) -> u32 {
+pub(crate) fn ttl_ms(ttl: Option<Span>) -> u32 {
     ttl.map_or(0, |ttl| u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1))
 }
 
 /// Checks that the program may write this key: it must have a valid length, and must not be reserved.
-pub(in crate::state) fn check_key(key: &[u8]) -> Result<(), Refusal> {
+pub(crate) fn check_key(key: &[u8]) -> Result<(), Refusal> {
     let (got, max) = (key.len(), KEY_MAX);
     match key.first() {
         None => Err(Refusal::KeyLength { got, max }),
@@ -62,7 +78,7 @@ pub(in crate::state) fn check_key(key: &[u8]) -> Result<(), Refusal> {
 }
 
 /// Checks that this node is a member. Only members write.
-pub(in crate::state) const fn check_phase(cx: &Context) -> Result<(), Refusal> {
+pub(crate) const fn check_phase(cx: &Context) -> Result<(), Refusal> {
     match cx.phase() {
         Phase::Joined => Ok(()),
         Phase::Idle | Phase::Joining => Err(Refusal::NotJoined),
@@ -109,7 +125,7 @@ impl States {
     }
 
     /// Writes an entry to this node's [named log](LogKind::Named).
-    pub(in crate::state) fn write_own(
+    pub(crate) fn write_own(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -126,7 +142,7 @@ impl States {
 
     /// Writes the next entry of a log of this node. A refused write does not use up a version, so the versions have no
     /// gaps (rule R8 in `docs/rules.md`).
-    pub(in crate::state) fn append(
+    pub(crate) fn append(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -170,13 +186,7 @@ impl States {
     }
 
     /// Sends the entries of a log that this node has just written: those after a version, up to the one in `last`.
-    pub(in crate::state) fn spread_own_entries(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        last: EntrySlot,
-        after: u64,
-    ) {
+    pub(crate) fn spread_own_entries(&mut self, cx: &mut Context, members: &Members, last: EntrySlot, after: u64) {
         let id = self.store.stamp_of(last).log();
         self.on_entry_stored(cx, members, last, None);
         schedule_round_within(cx, Span::ZERO);
@@ -189,7 +199,7 @@ impl States {
     }
 
     /// Returns the log of this node's present generation, and adds it if there is none.
-    pub(in crate::state) fn own_log(&mut self, cx: &mut Context, members: &Members) -> Result<LogSlot, Refusal> {
+    pub(crate) fn own_log(&mut self, cx: &mut Context, members: &Members) -> Result<LogSlot, Refusal> {
         let generation = members.table.get(LOCAL_SLOT).incarnation.generation();
         let log = self.log_of(cx, members, cx.me.id, generation).ok_or(no_log_refusal(cx))?;
         // No version may be used twice. So the next version must also be higher than those of the entries that this
@@ -217,7 +227,7 @@ impl States {
 
     /// Writes the entry in `slot` again as this node's next write, with the rest of its time to live. Returns `false`
     /// if the write is refused, or if a memory error has damaged the entry.
-    pub(in crate::state) fn write_again(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
+    pub(crate) fn write_again(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
         let entry: Entry = *self.store.get(slot);
         let (key, value) = self.store.key_value(slot);
         let (key_len, len) = (key.len(), key.len() + value.len());
@@ -234,10 +244,34 @@ impl States {
         self.scratch = scratch;
         written.is_ok()
     }
+
+    /// Writes the commit, if this process has written a group, and has written anything since the last commit.
+    /// While attributes wait to be written in a new generation, or a group is incomplete, it writes only the marker.
+    pub(crate) fn commit(&mut self, cx: &mut Context, members: &Members, class: Class) {
+        if !self.writes_groups || !cx.is_member() {
+            return;
+        }
+        let Ok(log) = self.own_log(cx, members) else { return };
+        let (sum, nature) = (self.store.plain_sum(log).to_le_bytes(), plain(class));
+        let store = &self.store;
+        let in_log = |key| store.find(cx.me.id, key).filter(|slot| store.get(*slot).log() == log);
+        // A new generation begins with copies of all entries, so its last write may be a commit with the former sum.
+        if in_log(COMMIT_KEY).is_some_and(|slot| store.next_in_log(slot).is_none() && store.value(slot) == sum) {
+            return;
+        }
+        let has_marker = in_log(MARKER_KEY).is_some();
+        // The marker is missing only after this node has lost its membership. Each commit takes the room of the last.
+        let entries = [(MARKER_KEY, &[][..]), (COMMIT_KEY, &sum[..])];
+        let is_whole = store.reserved_by.is_none() && !self.chores.is_renewing();
+        for entry in &entries[usize::from(has_marker)..=usize::from(is_whole)] {
+            let written = self.append(cx, members, log, *entry, (nature, None), Room::ToHold);
+            cx.counters.state_refused += u64::from(written.is_err());
+        }
+    }
 }
 
 /// Returns the maximum length of the value of an entry with this key, in bytes.
-pub(in crate::state) fn value_len_max(cx: &Context, key: &[u8]) -> usize {
+pub(crate) fn value_len_max(cx: &Context, key: &[u8]) -> usize {
     let extra = if DurableKey::read(key).is_some() { DURABLE_VALUE_EXTRA } else { 0 };
     (cx.params.limits.state_value as usize + extra).min(TEXT_LEN_MAX - key.len())
 }
@@ -248,7 +282,7 @@ fn check_value(cx: &Context, key: &[u8], value: &[u8]) -> Result<(), Refusal> {
 }
 
 /// Returns the refusal of a write for which there is no room, with the setting that limits the room.
-pub(in crate::state) fn full_refusal(cx: &Context, full: Full) -> Refusal {
+pub(crate) fn full_refusal(cx: &Context, full: Full) -> Refusal {
     let limits = &cx.params.limits;
     match full {
         Full::Entries => Refusal::StateFull { what: "limits.state_keys", max: limits.state_keys },
@@ -257,7 +291,7 @@ pub(in crate::state) fn full_refusal(cx: &Context, full: Full) -> Refusal {
 }
 
 /// Returns the error for a write that needs a new log when no slot is free.
-pub(in crate::state) fn no_log_refusal(cx: &Context) -> Refusal {
+pub(crate) fn no_log_refusal(cx: &Context) -> Refusal {
     Refusal::StateFull { what: "limits.state_owners", max: cx.params.limits.state_owners }
 }
 

@@ -1,6 +1,6 @@
 //! Writes several attributes at once: all of them, or none if one is refused.
 
-use super::groups::{COMMIT_KEY, MARKER_KEY};
+use super::write::{COMMIT_KEY, MARKER_KEY};
 use super::write::{Room, WITH_WRITERS_EIGHTHS, check_key, check_phase, full_refusal, plain};
 use crate::config::Limits;
 use crate::context::Context;
@@ -29,10 +29,10 @@ pub(crate) fn check_attribute(limits: &Limits, (key, value): AttributeChange<'_>
 /// Each change also removes a durable value of its key.
 ///
 /// The driver takes steps until there is a result, and writes no other attribute meanwhile. The first steps add up the room
-/// that the changes need. That room is then reserved, and views and the [commit](super::groups) wait for the last change.
+/// that the changes need. That room is then reserved, and views and the [commit](super::write) wait for the last change.
 #[derive(Debug)]
 pub(crate) struct WriteAll {
-    /// Whether the changes are a [group](super::groups).
+    /// Whether the changes are a [group](super::write).
     is_group: bool,
     stage: Stage,
     /// The index of the next change in the present stage.

@@ -22,9 +22,9 @@ pub(crate) const CODE: u8 = 74;
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawFoldRequest {
-    pub(in crate::state) nonce: U32,
-    pub(in crate::state) era: U32,
-    pub(in crate::state) digest: U64,
+    pub(crate) nonce: U32,
+    pub(crate) era: U32,
+    pub(crate) digest: U64,
     uptime_ms: U64,
     waits_for: U64,
 }

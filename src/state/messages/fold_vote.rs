@@ -21,7 +21,7 @@ pub(crate) const CODE: u8 = 75;
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawFoldVote {
-    pub(in crate::state) nonce: U32,
+    pub(crate) nonce: U32,
     horizon_age_ms: U32,
     absent: U64,
     takes_lead: u8,

@@ -4,19 +4,20 @@
 //! requests the versions that it lacks, and sends those that the node lacks. A digest has only some bits of the owner
 //! id and the generation, because full ids would be most of a repair's traffic. If these bits collide, its hash tells
 //! the logs apart.
+//!
+//! The [modes](crate::Config::state_mode) of the two nodes decide which of them starts the transfer of a difference.
 
 use core::cmp::Ordering;
 
 use arrayvec::ArrayVec;
 
-use super::directions::Directions;
 use super::missing_versions::{Gaps, LOGS_MAX};
 use crate::bounded::{LogSlot, Marks};
 use crate::state::chores::{Chore, Chores};
 use crate::state::store::{EntryStage, LogId, Store};
 use crate::types::{Instant, NodeId, Rng, Span};
 use crate::wire::{
-    Kind, LogDigest, RawStateListing, StateBuckets, StateListing, StateWant, Writer, state_bucket_of,
+    Kind, LogDigest, Mode, RawStateListing, StateBuckets, StateListing, StateWant, Writer, state_bucket_of,
     state_bucket_range,
 };
 
@@ -430,15 +431,49 @@ fn ids_covered(head: &RawStateListing, bucket: usize) -> (NodeId, NodeId) {
     (first.max(head.first()), last.min(head.last()))
 }
 
-#[cfg(all(test, feature = "sim-hooks"))]
+/// Says whether this node requests entries, sends them, or both, if a peer's [listing](crate::state) shows a
+/// difference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Directions {
+    /// Whether this node requests the entries that it lacks.
+    pub requests: bool,
+    /// Whether this node sends the entries that the peer lacks, without a request.
+    pub sends: bool,
+}
+
+impl Directions {
+    /// Decides by the modes of both nodes what this node does. It requests entries if it pulls or the peer does not
+    /// push. It sends entries if it pushes or the peer does not pull. So any mixture of modes converges, even a node
+    /// that only pulls with one that only pushes.
+    pub(super) const fn between(ours: Mode, theirs: Mode) -> Self {
+        Self { requests: ours.pulls() || !theirs.pushes(), sends: ours.pushes() || !theirs.pulls() }
+    }
+}
+
+const _: () = {
+    let mut pair = 0;
+    while pair < Mode::ALL.len() * Mode::ALL.len() {
+        let (ours, theirs) = (Mode::ALL[pair / Mode::ALL.len()], Mode::ALL[pair % Mode::ALL.len()]);
+        let (here, there) = (Directions::between(ours, theirs), Directions::between(theirs, ours));
+        assert!(here.requests || there.sends, "each missing entry is requested or sent");
+        pair += 1;
+    }
+};
+
+#[cfg(test)]
 mod tests {
     use super::*;
+    #[cfg(feature = "sim-hooks")]
     use crate::config::Limits;
+    #[cfg(feature = "sim-hooks")]
     use crate::state::store::Born;
+    #[cfg(feature = "sim-hooks")]
     use crate::types::Class;
-    use crate::wire::{Draft, Mode, Nature};
+    #[cfg(feature = "sim-hooks")]
+    use crate::wire::{Draft, Nature};
 
     #[test]
+    #[cfg(feature = "sim-hooks")]
     fn empty_logs_neither_take_long_nor_hide_an_unlisted_one() {
         const LOGS: u64 = 4_000;
         let (limits, now) = (Limits::default(), Instant::ZERO);
@@ -463,5 +498,34 @@ mod tests {
             !response.pages.is_empty()
         };
         assert!((0..200).filter(is_sent).count() > 0);
+    }
+
+    #[test]
+    fn every_pair_of_modes_exchanges_changes() {
+        for (ours, theirs) in Mode::ALL.into_iter().flat_map(|ours| Mode::ALL.map(|theirs| (ours, theirs))) {
+            let (here, there) = (Directions::between(ours, theirs), Directions::between(theirs, ours));
+            assert!(here.requests || there.sends, "{ours:?} lacks what {theirs:?} has");
+            assert!(here.sends || there.requests, "{theirs:?} lacks what {ours:?} has");
+        }
+    }
+
+    #[test]
+    fn modes_determine_requests_and_pushes() {
+        let cases = [
+            // This node's mode, the peer's mode, and two answers: whether this node requests entries, and whether it
+            // sends them.
+            (Mode::Push, Mode::Push, (false, true)),
+            (Mode::Push, Mode::Pull, (true, true)),
+            (Mode::Push, Mode::PushPull, (false, true)),
+            (Mode::Pull, Mode::Push, (true, true)),
+            (Mode::Pull, Mode::Pull, (true, false)),
+            (Mode::Pull, Mode::PushPull, (true, false)),
+            (Mode::PushPull, Mode::Push, (true, true)),
+            (Mode::PushPull, Mode::Pull, (true, true)),
+            (Mode::PushPull, Mode::PushPull, (true, true)),
+        ];
+        for (ours, theirs, (requests, sends)) in cases {
+            assert_eq!(Directions::between(ours, theirs), Directions { requests, sends }, "{ours:?} with {theirs:?}");
+        }
     }
 }

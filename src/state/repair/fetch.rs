@@ -5,16 +5,26 @@
 //! sender (the *supplier*), and only one member at a time, so at most one window of datagrams is in flight. The window
 //! grows while most of it arrives, and shrinks when most of it is lost. If requests bring nothing new, the node changes
 //! the supplier, and in the end gives up. The next comparison then finds the gaps again, or else
-//! [a search](super::forgotten_gaps).
+//! a search.
+//!
+//! # Forgotten gaps
+//! Finds gaps in the logs of attributes for which no request is planned any more.
+//!
+//! A node gives a gap up if no member answers. Usually the next comparison finds it again. But if the missing writes are
+//! superseded or expire meanwhile, the fingerprints are equal, and no comparison follows. The watermark would then stay
+//! below entries that the node holds, and views would wait for ever before they show them.
+//!
+//! A comparison also misses the gap if the peer has none of these versions either. If only the owner has them, the node may
+//! not compare with it for minutes. So the search goes on with equal fingerprints, and after fruitless comparisons.
 
 use super::missing_versions::Gaps;
 use super::serve::WINDOW_MAX;
-use super::sync_session::{GRAIN_PART, answer_timeout};
-use crate::bounded::{MemberSlot, TRANSMISSIONS_MAX};
+use super::sync::{GRAIN_PART, answer_timeout};
+use crate::bounded::{LogSlot, MemberSlot, TRANSMISSIONS_MAX};
 use crate::context::{Context, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::messages::state_fetch::{MissingState, StateFetch};
-use crate::state::store::{MAYBE_REMOVED, Store};
+use crate::state::store::{LogKind, MAYBE_REMOVED, Store};
 use crate::types::{BootId, Instant, Phase, Rng, Span};
 use crate::wire::Writer;
 
@@ -30,6 +40,11 @@ const FRUITLESS_MAX: u8 = 12;
 /// The timeout for the next datagram, as a multiple of the longest recent pause between two datagrams.
 const WAIT_FACTOR: u32 = 4;
 
+/// The number of logs that one step of the search looks at.
+const LOGS_PER_STEP: usize = 256;
+/// After a gap was found, the next step waits so many times as long. The owner may be out of reach for long.
+const PAUSE_FACTOR: u32 = 8;
+
 const _: () = {
     assert!(TRANSMISSIONS_MAX < MAYBE_REMOVED as u32, "a count must not look like the mark");
     assert!(WINDOW_MIN <= WINDOW_FIRST && WINDOW_FIRST <= WINDOW_MAX);
@@ -38,7 +53,7 @@ const _: () = {
 
 /// The request for missing versions that is not fully answered yet.
 #[derive(Debug)]
-pub(in crate::state) struct Fetching {
+pub(crate) struct Fetching {
     /// The last request, until it is answered or given up.
     request: Option<Request>,
     /// The number of datagrams that the next request asks for.
@@ -323,6 +338,44 @@ fn replace_supplier(
 /// Whether the slot is that of another member that is up.
 fn can_supply(members: &Members, slot: MemberSlot) -> bool {
     slot != LOCAL_SLOT && slot != MemberSlot::NONE && members.table.at(slot).is_some_and(|member| member.state.is_up())
+}
+
+/// A search that goes round all logs, a few at a time.
+#[derive(Debug)]
+pub(crate) struct GapSearch {
+    next_at: Instant,
+    next_log: LogSlot,
+}
+
+impl GapSearch {
+    pub const fn new(now: Instant) -> Self {
+        Self { next_at: now, next_log: LogSlot::FIRST }
+    }
+
+    /// Whether the next step is due.
+    pub fn is_due(&self, now: Instant) -> bool {
+        now >= self.next_at
+    }
+
+    /// Looks at the next logs of other members that are up, and adds the gaps that `gaps` lacks, to be requested
+    /// from `supplier`. Returns whether it has added any.
+    pub fn step(&mut self, cx: &Context, store: &Store, supplier: MemberSlot, gaps: &mut Gaps) -> bool {
+        let mut has_added = false;
+        for _ in 0..LOGS_PER_STEP {
+            let Some(slot) = store.first_log_from(self.next_log) else {
+                self.next_log = LogSlot::FIRST;
+                break;
+            };
+            self.next_log = slot.next();
+            let log = store.log(slot);
+            if !log.owner_is_up || log.owner == cx.me.id || log.id().kind() != LogKind::Named {
+                continue;
+            }
+            has_added |= gaps.add_gap_of(store, slot, supplier);
+        }
+        self.next_at = cx.now() + cx.params.probe_interval * if has_added { PAUSE_FACTOR } else { 1 };
+        has_added
+    }
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ const GAPS_MAX: usize = 256;
 
 /// A log of which some versions are missing here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) struct IncompleteLog {
+pub(crate) struct IncompleteLog {
     /// The owner of the log. If the log is known only from a listing, which has just the first bits of the id, this is
     /// the lowest id with these bits.
     pub owner: NodeId,
@@ -69,7 +69,7 @@ struct Gap {
 
 /// The versions that are missing here, of all logs.
 #[derive(Debug)]
-pub(in crate::state) struct Gaps {
+pub(crate) struct Gaps {
     logs: Vec<IncompleteLog>,
     gaps: Vec<Gap>,
     /// The supplier that has got the last request.

@@ -1,18 +1,14 @@
 //! Anti-entropy: compares fingerprints and digests with a peer, and fetches or sends the versions that are missing.
 //!
-//! `sync` decides when to compare, `sync_session` drives a comparison, and `digests` finds the differences.
-//! `missing_versions` records them, `fetch` requests them, and `serve` answers such requests. This file and
-//! `send_pages` connect these mechanisms, and carry out their results.
+//! `sync` decides when to compare and drives a comparison, and `digests` finds the differences.
+//! `missing_versions` records them, `fetch` requests them, and `serve` answers such requests. This file connects
+//! these mechanisms, and carries out their results.
 
 mod digests;
-mod directions;
 pub(crate) mod fetch;
-pub(crate) mod forgotten_gaps;
 pub(crate) mod missing_versions;
-mod send_pages;
 pub(crate) mod serve;
 pub(crate) mod sync;
-pub(crate) mod sync_session;
 
 use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
@@ -23,10 +19,10 @@ use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{
     Header, Kind, RawStateListing, RawStateSums, STATE_BUCKETS, StateBuckets, StateListing, Writer, salted,
 };
+use digests::Directions;
 use digests::{ListingResponse, OwnLogs, write_listing};
-use directions::Directions;
+use sync::{Action, CATCH_UP_PAUSE_PART, UNKNOWN_RTT_PART, answer_timeout};
 use sync::{Position, SyncStatus};
-use sync_session::{Action, CATCH_UP_PAUSE_PART, UNKNOWN_RTT_PART, answer_timeout};
 
 /// The burst size of the repair budget is `repair_per_second` divided by this number.
 const SAVED_PART: u32 = 10;
@@ -100,7 +96,7 @@ impl States {
     }
 
     /// Begins a comparison: sends a peer the sums of all [buckets](crate::state), and waits for its listing.
-    pub(in crate::state) fn begin_comparison(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot) {
+    pub(super) fn begin_comparison(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot) {
         let peer = members.table.peer_at(slot);
         let action = self.session.begin(peer, cx.differences.fruitless_comparisons(FingerprintKind::State, peer));
         self.act(cx, members, action);
@@ -276,7 +272,7 @@ impl States {
     }
 
     /// Notes that a page of a peer has arrived.
-    pub(in crate::state) fn on_page_from(&mut self, cx: &mut Context, members: &Members, peer: Option<MemberSlot>) {
+    pub(super) fn on_page_from(&mut self, cx: &mut Context, members: &Members, peer: Option<MemberSlot>) {
         self.fetching.note_page_from(peer);
         let action = self.session.on_page(peer);
         self.act(cx, members, action);

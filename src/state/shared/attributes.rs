@@ -14,9 +14,9 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::{Key, StateRef};
 use crate::members::Members;
+use crate::state::Reader;
 use crate::state::encoding::{ContributionHead, DurableKey, durable_clock};
 use crate::state::keys::write::{Write, check_phase};
-use crate::state::reader::Reader;
 use crate::state::store::{EntryStage, LogKind};
 use crate::state::{States, named_log};
 use crate::types::{Class, MergeRule, NodeId, Phase, Refusal, Span};
@@ -52,14 +52,14 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the value in a slot of a durable attribute, if it is the one that the program sees.
-    pub(in crate::state) fn shown_durable(self, slot: EntrySlot, attribute: DurableKey<'_>) -> Option<&'a [u8]> {
+    pub(crate) fn shown_durable(self, slot: EntrySlot, attribute: DurableKey<'_>) -> Option<&'a [u8]> {
         let latest = self.latest(self.store.key(slot), |_| true)?;
         (latest.slot == slot && !latest.head.absent && !self.is_covered(attribute)).then_some(latest.content)
     }
 
     /// Describes the change of a key for the program, because the entry in `slot` has taken effect, or with `is_gone` has none
     /// any more. For an attribute, that may uncover another entry. Returns `None` if the program sees no difference.
-    pub(in crate::state) fn change_by(self, slot: EntrySlot, is_gone: bool) -> Option<StateRef> {
+    pub(crate) fn change_by(self, slot: EntrySlot, is_gone: bool) -> Option<StateRef> {
         let (store, stamp) = (self.store, self.store.stamp_of(slot));
         let Some(attribute) = store.durable_key(slot) else {
             let may_uncover = is_gone && stamp.log().kind() == LogKind::Named && !store.get(slot).is_shared();
@@ -99,14 +99,14 @@ impl<'a> Reader<'a> {
 }
 
 /// Writes and defends this node's durable attributes.
-pub(in crate::state) struct DurableAttributes<'a> {
+pub(crate) struct DurableAttributes<'a> {
     states: &'a mut States,
     cx: &'a mut Context,
     members: &'a Members,
 }
 
 impl States {
-    pub(in crate::state) const fn durable_attributes<'a>(
+    pub(crate) const fn durable_attributes<'a>(
         &'a mut self,
         cx: &'a mut Context,
         members: &'a Members,

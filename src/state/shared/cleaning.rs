@@ -1,28 +1,33 @@
 //! Returns the room of unset [accounts](super) and removed elements, without a fold.
 //!
 //! 1. **The running writer cleans its account**: it removes it by a tombstone, or rewrites it without the part that is gone.
-//!    Only a [full store](crate::state::cleanup::full_store) drops another writer's total, whose folder may hold a longer one.
+//!    Only a [full store](crate::state::cleanup::capacity) drops another writer's total, whose folder may hold a longer one.
 //! 2. **Each member forgets an unset when its own copies show the effect.** Logs travel separately, so a page that omits
 //!    the unset can overtake the cleaning.
 //! 3. **Any member drops the entry of a set that has no element left, if its writer is not up.** The removals stay while
 //!    an absent process may have a longer entry.
 //!
 //! An entry that waits for another log is polled, at pauses that grow with its age.
+//!
+//! # Removals that come undone
+//! Reports an element or an amount that comes back, because a longer account has turned up after this node has dropped the
+//! shorter one, and has forgotten the removal. That takes an old folder, or a writer that was away for `down_retention`.
+//!
+//! The members that hold the longer account keep the removal if they have it, so the report waits for them.
 
 use arrayvec::ArrayVec;
 
-use super::steps::encode_steps;
 use super::values::{Held, has_part_upto, is_set};
-use crate::bounded::EntrySlot;
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::States;
 use crate::state::chains::Descent;
-use crate::state::encoding::{Contribution, ContributionWriter, Dot, Removals, counter_content};
+use crate::state::encoding::extremes::encode_steps;
+use crate::state::encoding::{Contribution, ContributionWriter, Dot, Removals, counter_content, elements_of};
 use crate::state::keys::write::{Room, value_len_max};
-use crate::state::reader::Reader;
 use crate::state::store::{Budget, FEW, LogId, LogKind, Mention, Shape, Stamp};
+use crate::state::{Reader, States};
 use crate::types::{Instant, MergeRule, Phase, Span};
 use crate::wire::{Draft, Nature, State};
 
@@ -37,6 +42,9 @@ const PAUSE_MAX: u32 = 16;
 const KEEPERS_TRIED: usize = 32;
 /// A look at an entry costs one unit of the budget for this many of its bytes.
 const BYTES_PER_LOOK: usize = 4;
+
+/// The number of accounts that can wait for their verdict. Further ones are judged at once.
+const WAITING_MAX: usize = 16;
 
 /// The result of a look at an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +81,7 @@ fn rank(held: &Held<'_>) -> (u32, LogId) {
 
 impl<'a> Reader<'a> {
     /// Whether an entry of a log is a [needed](Self::is_needed_unset) unset of accounts. No floor ends such an entry.
-    pub(in crate::state) fn is_needed_unset_in(self, log: LogId, draft: &Draft<'_>) -> bool {
+    pub(crate) fn is_needed_unset_in(self, log: LogId, draft: &Draft<'_>) -> bool {
         let unset = (log.kind() == LogKind::Totals && draft.nature.shared).then(|| Contribution::read(draft.value));
         unset.flatten().is_some_and(|unset| self.is_needed_unset(draft.key, log.at(draft.version), &unset))
     }
@@ -226,14 +234,14 @@ fn has_waited_for_absent(cx: &Context, members: &Members, age: Span) -> bool {
 }
 
 /// Applies the rules of this module to single entries.
-pub(in crate::state) struct Cleaner<'a> {
+pub(crate) struct Cleaner<'a> {
     states: &'a mut States,
     cx: &'a mut Context,
     members: &'a Members,
 }
 
 impl States {
-    pub(in crate::state) const fn cleaner<'a>(&'a mut self, cx: &'a mut Context, members: &'a Members) -> Cleaner<'a> {
+    pub(crate) const fn cleaner<'a>(&'a mut self, cx: &'a mut Context, members: &'a Members) -> Cleaner<'a> {
         Cleaner { states: self, cx, members }
     }
 }
@@ -418,5 +426,63 @@ impl Cleaner<'_> {
             self.states.drop_obsolete(self.cx, slot);
         }
         Outcome::Gone
+    }
+}
+
+/// The accounts that repeat something from below the floor of their log, each with that floor and the time of its verdict.
+#[derive(Debug, Default)]
+pub(crate) struct Returns(ArrayVec<(Key, Stamp, Instant), WAITING_MAX>);
+
+impl<'a> Reader<'a> {
+    /// Whether an account that arrives repeats something from below the floor of its log, and replaces no entry.
+    pub(crate) fn repeats_dropped_part(self, log: LogSlot, draft: &Draft<'_>) -> bool {
+        let record = self.store.log(log);
+        let may_repeat = draft.nature.shared && record.floor > 0 && record.id().kind().is_of_writer();
+        let Some(new) = may_repeat.then(|| Contribution::read(draft.value)).flatten() else { return false };
+        let elements = if new.head.rule == MergeRule::Set { new.content } else { &[] };
+        let mut versions = elements_of(record.owner, elements).map(|(dot, _)| dot.tag.into()).chain(new.since());
+        versions.any(|version| version <= record.floor)
+            && self.store.contributions_by(record.id(), draft.key).next().is_none()
+    }
+
+    /// Whether an element or an amount counts that an account has had since `floor` or earlier.
+    fn counts_from(self, held: Held<'a>, floor: u64) -> bool {
+        if is_set(&held) {
+            return self.elements_left(held).any(|found| u64::from(found.dot.tag) <= floor);
+        }
+        self.counted(held).is_some_and(|held| held.unset_upto.is_none() && held.since().is_some_and(|it| it <= floor))
+    }
+}
+
+impl States {
+    /// Notes a new entry that [repeats a dropped part](Reader::repeats_dropped_part).
+    pub(crate) fn note_return(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
+        let Some(key) = Key::new(self.store.key(slot)) else { return };
+        let log = self.store.log(self.store.get(slot).log());
+        let (floor, at) = (log.id().at(log.floor), cx.now() + members.settle_time() * CATCH_UP_SETTLE_TIMES);
+        if self.returns.0.try_push((key, floor, at)).is_err() {
+            Returns::judge(self, cx, slot, floor.version);
+        }
+    }
+}
+
+impl Returns {
+    /// Reports the accounts whose removal has not come in time.
+    pub(crate) fn report_due(states: &mut States, cx: &mut Context) {
+        if let Some(due) = states.returns.0.iter().position(|(.., at)| *at <= cx.now()) {
+            let (key, floor, _) = states.returns.0.remove(due);
+            let slot = states.store.contributions_by(floor.log(), key.as_bytes()).next();
+            if let Some(slot) = slot.filter(|slot| !states.store.get(*slot).is_tombstone()) {
+                Self::judge(states, cx, slot, floor.version);
+            }
+        }
+    }
+
+    /// Reports an account if something counts that it has had since `floor`, or if it still waits behind a gap.
+    fn judge(states: &mut States, cx: &mut Context, slot: EntrySlot, floor: u64) {
+        let (folds, keys) = states.folds_and_keys();
+        if keys.held_at(slot).is_none_or(|held| keys.counts_from(held, floor)) {
+            folds.dropped.report(&mut cx.counters, keys, slot);
+        }
     }
 }

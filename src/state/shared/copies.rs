@@ -6,8 +6,8 @@
 
 use super::values::Held;
 use crate::bounded::EntrySlot;
+use crate::state::Reader;
 use crate::state::encoding::AccountCopy;
-use crate::state::reader::Reader;
 use crate::types::MergeRule;
 
 impl Held<'_> {
@@ -63,7 +63,7 @@ impl<'a> Reader<'a> {
 
     /// Returns the amount that a writer's entry adds to a counter: its sum, minus any amount that was concurrently
     /// unset, and minus outdated or duplicate copies of other writers' amounts.
-    pub(in crate::state) fn counted_amount(self, held: &Held<'_>) -> i128 {
+    pub(crate) fn counted_amount(self, held: &Held<'_>) -> i128 {
         debug_assert_eq!(held.head.rule, MergeRule::Counter);
         if !held.has_stamps() {
             let unset = held.unset_upto.and_then(|unset| unset.total).or_else(|| held.cut().map(|(_, total)| total));
@@ -80,7 +80,7 @@ mod tests {
     use crate::bounded::SlotSet;
     use crate::config::Limits;
     use crate::state::disk::estimates::Estimates;
-    use crate::state::installed::Installed;
+    use crate::state::manifest::Installed;
     use crate::state::shared::values::SharedValue;
     use crate::state::store::{Born, LogId, Stamp, Store};
     use crate::types::{Class, Instant, NodeId, Rng, Span};

@@ -18,15 +18,12 @@
 //! [`Stamp`](crate::Stamp). Conflict-free replicated data types (Shapiro et al., SSS 2011): counters and
 //! observed-remove sets. Hybrid logical clocks (Kulkarni et al., OPODIS 2014), for last-writer-wins keys.
 
-pub(crate) mod additions;
 pub(super) mod attributes;
 pub(crate) mod cleaning;
 mod copies;
 mod obsolete;
 pub(crate) mod overwriting;
-pub(super) mod returns;
-pub(super) mod set_elements;
-pub(crate) mod steps;
+pub(crate) mod set_elements;
 pub(super) mod unsets;
 pub(crate) mod values;
 mod write;

@@ -13,10 +13,10 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::Reader;
 use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
-use crate::state::reader::Reader;
 use crate::state::store::{Budget, EntryStage, FEW, Shape, Stamp};
 use crate::types::{Class, Instant, MergeRule, NodeId, Span};
 use crate::wire::State;
@@ -40,7 +40,7 @@ impl<'a> Reader<'a> {
 
     /// Returns the slot of a droppable contribution that is superseded only by those in the slots `namers`, and not by
     /// `successor`. The slots in `going` are skipped.
-    pub(in crate::state) fn named_only_by(
+    pub(crate) fn named_only_by(
         self,
         namers: &[EntrySlot],
         successor: Option<&Contribution<'_>>,
@@ -64,7 +64,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the first write of each [chain](crate::state::chains) that only the entries in `going` overwrite.
-    pub(in crate::state) fn chains_below(self, going: &[EntrySlot]) -> impl Iterator<Item = Stamp> {
+    pub(crate) fn chains_below(self, going: &[EntrySlot]) -> impl Iterator<Item = Stamp> {
         let above = going.iter().filter_map(move |slot| self.held_at(*slot)).filter(|held| held.has_stamps());
         above
             .flat_map(move |by| self.targets_of(by))
@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the other entries that `by` supersedes.
-    pub(super) fn targets_of(self, by: Held<'a>) -> impl Iterator<Item = Held<'a>> + 'a {
+    fn targets_of(self, by: Held<'a>) -> impl Iterator<Item = Held<'a>> + 'a {
         by.named_stamps().flat_map(move |named| {
             let of_log = self.store.contributions_by(named.log(), by.key).filter_map(move |slot| self.held_at(slot));
             of_log.filter(move |held| held.slot != by.slot && named.covers(&held.stamp))
@@ -130,7 +130,7 @@ impl<'a> Reader<'a> {
 
     /// Whether an entry can be forgotten like a tombstone: it is a tombstone, or it unsets a shared key and the writes
     /// that it has overwritten or beaten by its time are gone.
-    pub(in crate::state) fn is_removal(self, now: Instant, members: &Members, slot: EntrySlot) -> bool {
+    pub(crate) fn is_removal(self, now: Instant, members: &Members, slot: EntrySlot) -> bool {
         let Some(unset) = self.held_at(slot).filter(|held| held.head.absent) else {
             return self.store.get(slot).is_tombstone();
         };
@@ -157,7 +157,7 @@ impl<'a> Reader<'a> {
 
     /// Whether the owner of a write may still have it without knowing that it was superseded. This applies to a member
     /// in the same generation that is dead, or whose record has changed lately, as after a return.
-    pub(super) fn may_have_missed_writes(self, now: Instant, members: &Members, stamp: &Stamp) -> bool {
+    fn may_have_missed_writes(self, now: Instant, members: &Members, stamp: &Stamp) -> bool {
         members.table.find(stamp.owner).filter(|writer| *writer != LOCAL_SLOT).is_some_and(|writer| {
             let writer = members.table.get(writer);
             let has_changed_lately = now < writer.settles_or_down_at + members.settle_time() * CATCH_UP_SETTLE_TIMES;
@@ -170,7 +170,7 @@ impl<'a> Reader<'a> {
 impl States {
     /// Schedules an immediate check of the entries of a shared key that may have become obsolete, because the entry in
     /// the slot `settled` is now old enough that all members should have it.
-    pub(in crate::state) fn schedule_obsolete_checks(&mut self, cx: &mut Context, settled: EntrySlot) {
+    pub(crate) fn schedule_obsolete_checks(&mut self, cx: &mut Context, settled: EntrySlot) {
         let (now, store) = (cx.now(), &self.store);
         let (key, value) = store.key_value(settled);
         let Some(new) = Contribution::read(value) else { return };
@@ -191,7 +191,7 @@ impl States {
 
     /// Removes an old entry of a shared key if it is obsolete, or schedules its removal. Returns `false` if it does
     /// neither.
-    pub(in crate::state) fn clean_up_contribution(
+    pub(crate) fn clean_up_contribution(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -249,7 +249,7 @@ impl States {
     }
 
     /// Drops a contribution without a tombstone, and raises the floor of its log to its version.
-    pub(in crate::state) fn drop_obsolete(&mut self, cx: &mut Context, slot: EntrySlot) {
+    pub(crate) fn drop_obsolete(&mut self, cx: &mut Context, slot: EntrySlot) {
         let now = cx.now();
         let entry = *self.store.get(slot);
         debug_assert!(entry.is_shared(), "only contributions are dropped in the name of their writer");
@@ -266,7 +266,7 @@ impl States {
 
     /// Removes the entries that an expired entry of a shared key had overwritten, so that they do not become valid
     /// again. Returns `false` if the budget ends before they do.
-    pub(in crate::state) fn remove_replaced_by_expired(
+    pub(crate) fn remove_replaced_by_expired(
         &mut self,
         cx: &mut Context,
         members: &Members,

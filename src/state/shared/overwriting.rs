@@ -11,10 +11,10 @@ use super::writer_logs::Role;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::Reader;
 use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::{Room, value_len_max};
-use crate::state::reader::Reader;
 use crate::state::store::{Aside, LogId, LogKind, Shape, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::Nature;
@@ -30,7 +30,7 @@ const EARLIER_TRIED: usize = 64;
 const ROOM_FOR_CHAINS: usize = 8;
 
 /// Says whether a write to a shared key could list all the writes that it overwrites.
-pub(in crate::state) struct Overwritten {
+pub(super) struct Overwritten {
     /// Whether there was room for all overwritten writes that an entry of this log is allowed to list.
     pub has_all: bool,
     /// Whether the write replaces all other valid entries of the key, by listing them or by a later timestamp.
@@ -40,7 +40,7 @@ pub(in crate::state) struct Overwritten {
 }
 
 /// Whether a contribution is a *total*: it has the value of a counter, a maximum or a minimum.
-pub(in crate::state) fn is_total(held: &Held<'_>) -> bool {
+pub(crate) fn is_total(held: &Held<'_>) -> bool {
     !held.head.absent && LogKind::for_rule(held.head.rule) == LogKind::Totals
 }
 
@@ -180,7 +180,7 @@ impl Reader<'_> {
 
     /// Whether a write, or a part of what it has accumulated, would affect the key's value if nothing overwrote it, now
     /// or when it arrives. Later additions by the same writer are not considered.
-    pub(in crate::state) fn may_count(self, key: &[u8], write: &Stamp) -> bool {
+    pub(crate) fn may_count(self, key: &[u8], write: &Stamp) -> bool {
         self.is_unseen(write)
             || self.holds_write(key, write)
             || self.contribution_in(write.log(), key).is_some_and(|held| has_part_upto(&held, write))

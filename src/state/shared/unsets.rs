@@ -14,11 +14,11 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::Members;
+use crate::state::Reader;
 use crate::state::States;
 use crate::state::chains::earlier_generations;
 use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter};
 use crate::state::keys::write::{full_refusal, no_log_refusal, value_len_max};
-use crate::state::reader::Reader;
 use crate::state::spread::store_entries::Replaced;
 use crate::state::store::{Budget, Full, LogId, LogRoom, Shape, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
@@ -226,7 +226,7 @@ impl States {
 
     /// Retracts the marked parts that a page may replace by ones that still have their content: those of its log, and those of
     /// the earlier generations that it names. An entry that waits for a gap loses its mark, since the unset has not seen it.
-    pub(in crate::state) fn retract_before_page(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
+    pub(crate) fn retract_before_page(&mut self, cx: &mut Context, members: &Members, page: &WholePage<'_>) {
         let mut from = EntrySlot::FIRST;
         while let Some(first) = self.store.has_marks().then(|| self.store.marked_list_from(from)).flatten() {
             let store = &self.store;

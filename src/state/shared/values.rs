@@ -8,12 +8,12 @@ use core::ops::Deref;
 
 use arrayvec::ArrayVec;
 
-use super::steps::{Step, steps_in};
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
+use crate::state::Reader;
+use crate::state::encoding::extremes::{Step, steps_in};
 use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
-use crate::state::reader::Reader;
 use crate::state::store::{Aside, FEW, LogId, LogKind, Mention, Rules, Shape, Stamp};
 use crate::types::MergeRule;
 use crate::wire::shared_hash;
@@ -91,7 +91,7 @@ pub(crate) struct Share {
 
 /// One writer's decoded entry for a shared key, with its place in the store.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::state) struct Held<'a> {
+pub(crate) struct Held<'a> {
     pub slot: EntrySlot,
     pub stamp: Stamp,
     pub key: &'a [u8],
@@ -105,19 +105,19 @@ const _: () = assert!(size_of::<Held<'_>>() <= 128, "each copy of a larger value
 
 /// A [target](super) in the log of the entry that it refers to.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::state) struct UnsetUpto {
+pub(crate) struct UnsetUpto {
     pub version: u64,
     /// For a counter: its running total at that version.
     pub total: Option<i64>,
 }
 
 /// Returns the share of a write in a [checksum](checksum_of).
-pub(in crate::state) fn hash_of(write: Stamp) -> u64 {
+pub(crate) fn hash_of(write: Stamp) -> u64 {
     shared_hash(&write.to_bytes()).as_u64()
 }
 
 /// Returns the checksum of a checkpoint's total. For an account, and for a total without one, it is the hash of the stamp.
-pub(in crate::state) fn checksum_of(held: &Held<'_>) -> u64 {
+pub(crate) fn checksum_of(held: &Held<'_>) -> u64 {
     held.checksum().filter(|_| held.stamp.log().kind() == LogKind::Checkpoint).unwrap_or_else(|| hash_of(held.stamp))
 }
 
@@ -165,7 +165,7 @@ pub(crate) fn is_conflicting_unset(unset: &Stamp) -> bool {
 }
 
 /// Returns the greater of two values for [`MergeRule::Max`], the smaller one for [`MergeRule::Min`], and otherwise `a`.
-pub(in crate::state) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
+pub(crate) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
     if rule == MergeRule::Max && greater(b, a) || rule == MergeRule::Min && greater(a, b) { b } else { a }
 }
 
@@ -174,14 +174,14 @@ impl<'a> Reader<'a> {
     /// tombstones, for entries that [wait for earlier versions](crate::state::store::Store::is_held_back), and for
     /// those that are hidden, cancelled, or in a checkpoint that is not installed.
     #[inline(always)]
-    pub(in crate::state) fn held_at(self, slot: EntrySlot) -> Option<Held<'a>> {
+    pub(crate) fn held_at(self, slot: EntrySlot) -> Option<Held<'a>> {
         self.decoded(slot)
             .filter(|held| !self.installed.hides(held.stamp.log(), slot) && !self.store.is_entry_hidden(slot))
     }
 
     /// Like [`Self::held_at`], but also for hidden entries and all checkpoints.
     #[inline(always)]
-    pub(in crate::state) fn decoded(self, slot: EntrySlot) -> Option<Held<'a>> {
+    pub(crate) fn decoded(self, slot: EntrySlot) -> Option<Held<'a>> {
         let entry = self.store.get(slot);
         if !entry.is_shared() || entry.is_tombstone() || self.store.is_held_back(slot) {
             return None;
@@ -191,7 +191,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a log's entry for a shared key.
-    pub(in crate::state) fn contribution_in(self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
+    pub(crate) fn contribution_in(self, log: LogId, key: &'a [u8]) -> Option<Held<'a>> {
         self.store.contributions_by(log, key).find_map(|slot| self.held_at(slot))
     }
 
@@ -206,7 +206,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the other entries that supersede `held`, some of them repeatedly.
-    pub(in crate::state) fn superseders_of(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
+    pub(crate) fn superseders_of(self, held: &Held<'a>) -> impl Iterator<Item = Held<'a>> + use<'a> {
         let slot = held.slot;
         self.superseders(held.key, held.last_write()).filter(move |other| other.slot != slot)
     }
@@ -250,18 +250,18 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the entries of all writers of a shared key.
-    pub(in crate::state) fn contributions_to(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+    pub(super) fn contributions_to(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         self.shaped(key, |shape| shape.may_count() || shape.has_stamps())
     }
 
     /// Whether a writer's entry for a shared key is obsolete: another entry lists it as overwritten, or it has nothing
     /// but outdated copies of other writers' entries.
-    pub(in crate::state) fn is_superseded(self, held: &Held<'_>) -> bool {
+    pub(crate) fn is_superseded(self, held: &Held<'_>) -> bool {
         self.superseders_of(held).next().is_some() || self.has_only_outdated_copies(held, |_| true)
     }
 
     /// Returns one entry as [`Self::counting`] would, or `None` if it has no part in the value.
-    pub(in crate::state) fn counted(self, held: Held<'a>) -> Option<Held<'a>> {
+    pub(crate) fn counted(self, held: Held<'a>) -> Option<Held<'a>> {
         let counts = !held.head.retracts
             && !self.estimates.has_lapsed(held.slot)
             && !self.store.is_marked(held.slot)
@@ -330,13 +330,13 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the entries of a shared key that no other write has overwritten. The key's value is merged from them.
-    pub(in crate::state) fn counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
+    pub(crate) fn counting(self, key: &'a [u8]) -> impl Iterator<Item = Held<'a>> + 'a {
         self.judged(key).filter_map(|(held, is_superseded)| (!is_superseded && !held.head.retracts).then_some(held))
     }
 
     /// Like [`Self::counting`], but judges the entries one by one, and only those of the wanted shapes. So a caller can take
     /// the first few of thousands.
-    pub(in crate::state) fn each_counting(
+    pub(crate) fn each_counting(
         self,
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + 'a,
@@ -346,7 +346,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether an entry unsets a plain value, and its key has one. A conflict may end when it goes, even if it is hidden.
-    pub(in crate::state) fn is_unset_beside_value(self, slot: EntrySlot) -> bool {
+    pub(crate) fn is_unset_beside_value(self, slot: EntrySlot) -> bool {
         let (key, value) = self.store.key_value(slot);
         let is_unset = |it: Contribution<'_>| it.head.absent && !it.head.retracts;
         self.store.get(slot).is_shared()
@@ -507,7 +507,7 @@ impl<'a> Reader<'a> {
 impl Reader<'_> {
     /// Emits [`Event::Conflict`] if the newly stored contribution in `slot` leaves its key in conflict. It is compared with
     /// a few others. That finds each conflict that its value begins, since all others are then equal.
-    pub(in crate::state) fn emit_conflict(self, cx: &mut Context, slot: EntrySlot) {
+    pub(crate) fn emit_conflict(self, cx: &mut Context, slot: EntrySlot) {
         let key = self.store.key(slot);
         let differs = || {
             let new = self.held_at(slot).filter(|held| held.head.absent || held.head.rule.replaces());
@@ -544,6 +544,6 @@ fn has_element_upto(held: &Held<'_>, write: &Stamp) -> bool {
 }
 
 /// Whether a contribution has the rule [`MergeRule::Set`] and is not an unset.
-pub(in crate::state) fn is_set(held: &Held<'_>) -> bool {
+pub(crate) fn is_set(held: &Held<'_>) -> bool {
     held.head.rule == MergeRule::Set && !held.head.absent
 }

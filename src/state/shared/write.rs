@@ -1,19 +1,19 @@
 //! Writes this node's [contributions](super) to shared keys.
 
-use super::steps::{encode_steps, steps_with};
 use super::unsets::Unsets;
 use super::values::Held;
 use super::writer_logs::Role;
 use super::{SharedOp, SharedWrite};
 use crate::context::Context;
 use crate::members::Members;
+use crate::state::Reader;
 use crate::state::States;
 use crate::state::chains::Descent;
+use crate::state::encoding::extremes::{encode_steps, steps_with};
 use crate::state::encoding::{
     ContributionHead, ContributionWriter, Dot, LOGICAL_BITS, SET_GROWTH, counter_content, element_len_max,
 };
 use crate::state::keys::write::{Room, check_key, check_phase, value_len_max};
-use crate::state::reader::Reader;
 use crate::state::store::{FEW, LogId, Rules, Shape, Stamp, Time};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
@@ -166,7 +166,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the stamp that the next write to a log of this node will have.
-    pub(in crate::state) fn next_stamp(self, log: LogId) -> Stamp {
+    pub(crate) fn next_stamp(self, log: LogId) -> Stamp {
         // The header of a writer's log has the version 1.
         log.at(self.watermark(log.owner, log.generation).max(u64::from(log.kind().is_of_writer())) + 1)
     }
@@ -196,7 +196,7 @@ impl SharedWrite<'_> {
 
 impl States {
     /// Writes a shared key. The removal of an element affects only one log of this process and `additions`, which are at most a
-    /// [chunk](super::additions::CHUNK).
+    /// [chunk](super::set_elements::CHUNK).
     pub(crate) fn on_write_shared(
         &mut self,
         cx: &mut Context,

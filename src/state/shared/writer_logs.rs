@@ -17,9 +17,9 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::Table;
+use crate::state::Reader;
 use crate::state::encoding::DurableKey;
 use crate::state::keys::write::{Room, no_log_refusal};
-use crate::state::reader::Reader;
 use crate::state::store::{HEADER_KEY, LogId, LogKind, Stamp, Store, header_of_log};
 use crate::state::{States, named_log};
 use crate::types::{Instant, MergeRule, Refusal, Span};
@@ -29,18 +29,18 @@ use crate::wire::{Nature, shared_hash};
 /// that each compaction can still move the time forward.
 const CLOCK_ERA_MAX: u64 = 0xf000_0000;
 /// A fold takes no log of a later era than this, and no new log follows such an era.
-pub(in crate::state) const ERA_MAX: u32 = 0xf800_0000;
+pub(crate) const ERA_MAX: u32 = 0xf800_0000;
 /// A new log has a higher era than all logs that are this old. So eras rise without a clock, but never outrun one.
-pub(in crate::state) const ERA_DELAY: Span = Span::secs(1);
+pub(crate) const ERA_DELAY: Span = Span::secs(1);
 /// The number of its latest logs that a process remembers, for surveys and for the bridges to other zones. Earlier
 /// ones are [archived](Store::archive).
-pub(in crate::state) const RECENT_LOGS: usize = 14;
+pub(crate) const RECENT_LOGS: usize = 14;
 /// A search for room looks at this many archived logs.
 const ARCHIVED_TRIED: usize = 32;
 
 /// The purpose of an open log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) enum Role {
+pub(super) enum Role {
     Values,
     Totals,
     /// Unsets of counters, sets, maxima and minima, and retractions. Nothing replaces them.
@@ -50,7 +50,7 @@ pub(in crate::state) enum Role {
 }
 
 impl Role {
-    pub(in crate::state) fn of(op: SharedOp<'_>, rule: MergeRule) -> Self {
+    pub(crate) fn of(op: SharedOp<'_>, rule: MergeRule) -> Self {
         match LogKind::for_rule(rule) {
             _ if op == SharedOp::Unset && !rule.replaces() => Self::Unsets,
             LogKind::Totals => Self::Totals,
@@ -58,7 +58,7 @@ impl Role {
         }
     }
 
-    pub(in crate::state) const fn kind(self) -> LogKind {
+    pub(crate) const fn kind(self) -> LogKind {
         match self {
             Self::Values | Self::Attributes => LogKind::Values,
             Self::Totals | Self::Unsets => LogKind::Totals,
@@ -101,12 +101,12 @@ impl WriterLogs {
     }
 
     /// Opens no more logs up to an era.
-    pub(in crate::state) fn end_era(&mut self, era: u32) {
+    pub(crate) fn end_era(&mut self, era: u32) {
         self.ended_era = self.ended_era.max(era);
     }
 
     /// Notes a log of any writer. A fold that takes it while this node is absent must not cover this node's later logs.
-    pub(in crate::state) fn note_era(&mut self, era: u32, opened_at: Instant) {
+    pub(crate) fn note_era(&mut self, era: u32, opened_at: Instant) {
         let (newest, since) = self.newest_era;
         if era <= ERA_MAX && (era > newest || era == newest && opened_at < since) {
             self.newest_era = (era, opened_at);
@@ -114,11 +114,11 @@ impl WriterLogs {
     }
 
     /// Whether this process may write to a log that it has opened.
-    pub(in crate::state) fn is_writable(&self, store: &Store, log: LogId) -> bool {
+    pub(crate) fn is_writable(&self, store: &Store, log: LogId) -> bool {
         store.find_log(log.owner, log.generation).is_some_and(|at| store.log(at).is_writable)
     }
 
-    pub(in crate::state) fn is_open(&self, log: LogId) -> bool {
+    pub(crate) fn is_open(&self, log: LogId) -> bool {
         self.open.contains(&Some(log))
     }
 
@@ -127,7 +127,7 @@ impl WriterLogs {
     }
 
     /// Records a write to a log of this process.
-    pub(in crate::state) fn note_write(&mut self, store: &mut Store, log: LogId) {
+    pub(crate) fn note_write(&mut self, store: &mut Store, log: LogId) {
         if log.kind() == LogKind::Checkpoint {
             return;
         }
@@ -193,7 +193,7 @@ impl WriterLogs {
     }
 
     /// Whether a log is this node's named log, or a writer log of this process.
-    pub(in crate::state) fn is_own_log_id(&self, cx: &Context, members: &Members, store: &Store, log: LogId) -> bool {
+    pub(crate) fn is_own_log_id(&self, cx: &Context, members: &Members, store: &Store, log: LogId) -> bool {
         let writer = store.writer_of(log).map(|writer| (writer.id, writer.boot));
         log == named_log(cx, members) || self.recent.contains(&log) || writer == Some((cx.me.id, cx.me.boot))
     }
@@ -216,13 +216,13 @@ impl WriterLogs {
 }
 
 /// Converts a wall clock in milliseconds to the opening time of a log ([era](LogId::era)), in seconds.
-pub(crate) fn era_at(wall_ms: u64) -> u32 {
+fn era_at(wall_ms: u64) -> u32 {
     (wall_ms / 1_000).min(CLOCK_ERA_MAX) as u32
 }
 
 impl Reader<'_> {
     /// Returns the slot of the member that has written a log, if that process is up. It may be this node.
-    pub(in crate::state) fn writer_slot(self, table: &Table, log: LogSlot) -> Option<MemberSlot> {
+    pub(crate) fn writer_slot(self, table: &Table, log: LogSlot) -> Option<MemberSlot> {
         let record = self.store.log(log);
         let Some(writer) = self.store.writer_of(record.id()) else {
             return if record.owner_is_up { table.find(record.owner) } else { None };

@@ -12,13 +12,13 @@ use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::messages::state_piece::{CHUNK, StatePiece};
-use crate::state::repair::sync_session::answer_timeout;
+use crate::state::repair::sync::answer_timeout;
 use crate::state::store::{LogId, Store};
 use crate::types::{Instant, NodeId};
 use crate::wire::{RawStatePage, STATE_ENTRY_MAX, StateHead, StatePage, Writer};
 
 /// The maximum length of the key and the value of an entry together, in bytes.
-pub(in crate::state) const TEXT_LEN_MAX: usize = u16::MAX as usize - size_of::<RawStatePage>() - STATE_ENTRY_MAX;
+pub(crate) const TEXT_LEN_MAX: usize = u16::MAX as usize - size_of::<RawStatePage>() - STATE_ENTRY_MAX;
 
 /// Identifies a page, which is a range of versions of one writer's log: the writer's id and generation, then the
 /// version before the range and the last version in it.
@@ -26,7 +26,7 @@ type PageId = ((NodeId, u32), (u64, u64));
 
 /// The reassembly buffer for a long page. Only one page is reassembled at a time.
 #[derive(Debug)]
-pub(in crate::state) struct Assembly {
+pub(crate) struct Assembly {
     /// `None` if the buffer is unused.
     page_id: Option<PageId>,
     /// The length of the whole page in bytes.
@@ -81,7 +81,7 @@ impl States {
     /// Writes one piece of the long entry in `slot`: as many of its chunks as fit into the datagram, from the chunk
     /// `first` on. The page of the entry begins after the version `base`. Returns the number of chunks written, and
     /// whether the last chunk of the page is among them.
-    pub(in crate::state) fn write_piece(
+    pub(crate) fn write_piece(
         &self,
         now: Instant,
         writer: &mut Writer<'_>,

@@ -8,18 +8,19 @@
 //! its successor arrives. Otherwise the crash of a writer could lose all its earlier additions to a counter. For the same
 //! reason, entries after a gap in a writer log are [held back](crate::state::store::Store::is_held_back).
 
+use arrayvec::ArrayVec;
+
 use super::gossip::schedule_round_within;
-use super::omissions::{ReusedVersions, apply_removals, part_to_apply};
 use super::store_entries::replaced_by;
-use crate::bounded::{LogSlot, MemberSlot};
+use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::chains::Descent;
-use crate::state::chores::unwanted_generation;
+use crate::state::chores::{Chore, unwanted_generation};
 use crate::state::encoding::Contribution;
-use crate::state::installed::Installed;
-use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, Stamp, Store};
+use crate::state::manifest::Installed;
+use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::types::{Class, NodeId, Span};
 use crate::wire::{Checks, Draft, RawSequence, StateEntry, StateHead, StatePage, WholePage};
 
@@ -29,6 +30,12 @@ const SAMPLES_PER_PAGE: u64 = 16;
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
 const PLAUSIBLE_AHEAD: u64 = 1 << 40;
+
+/// A page drops this many of the entries that it omits. A job drops the others.
+const DROPS_AT_ONCE: u32 = 12;
+
+/// The maximum number of entries that one page removes, besides one for each entry that it has.
+const OMITTED_MAX: usize = 64;
 
 /// Whether applying a page raises the version up to which its log has no gap (the watermark).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +48,7 @@ enum Watermark {
 
 /// The sender of a page, with the facts about the page that are needed to apply each of its entries.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::state) struct PageSource {
+pub(super) struct PageSource {
     sender: Sender,
     /// The estimated time for which the page was on its way: half of the round-trip time, or 0 if that is unknown.
     transit: Span,
@@ -60,7 +67,7 @@ pub(crate) enum PageResult {
 
 /// The result of applying one entry of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) enum EntryResult {
+enum EntryResult {
     /// The entry was stored.
     New,
     /// The entry was not needed: it is held already, or it was superseded or removed, or has expired.
@@ -319,7 +326,7 @@ impl States {
     }
 
     /// Stores an entry of a page, unless it has no effect any more.
-    pub(super) fn apply_entry(
+    fn apply_entry(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -454,13 +461,13 @@ fn is_gone(log: &Log, draft: &Draft<'_>) -> bool {
 }
 
 /// Whether an entry of this age has expired, or is a tombstone whose retention time is over.
-pub(in crate::state) fn is_expired(cx: &Context, draft: &Draft<'_>, age: Span) -> bool {
+pub(crate) fn is_expired(cx: &Context, draft: &Draft<'_>, age: Span) -> bool {
     draft.ttl_ms > 0 && age >= Span::millis(u64::from(draft.ttl_ms))
         || draft.nature.removed && age >= cx.params.tombstone_retention
 }
 
 /// Returns the facts about a page that are needed to apply each of its entries.
-pub(super) fn source_of(members: &Members, sender: Sender) -> PageSource {
+fn source_of(members: &Members, sender: Sender) -> PageSource {
     let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
     PageSource { sender, transit: rtt.unwrap_or(Span::ZERO) / 2 }
 }
@@ -495,4 +502,65 @@ pub(super) fn is_plausible_page(
 /// Whether a log belongs to this node's own name, and to its present generation or a later one.
 pub(super) fn is_own_present_log(cx: &Context, members: &Members, owner: NodeId, generation: u32) -> bool {
     owner == cx.me.id && cx.is_member() && generation >= members.table.get(LOCAL_SLOT).incarnation.generation()
+}
+
+/// The versions of a page that are applied even below the watermark, because two processes with one name have used them.
+type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
+
+/// Drops the entries up to the floor of a page that are held here and missing from it (rules R13 and R14 in
+/// `docs/rules.md`). If the log has gaps, only marks them, because a gap may have a later write of the same key. Adds
+/// to `reused_versions` each version under which the page has a different entry that has to replace the held one.
+fn apply_removals(
+    states: &mut States,
+    cx: &mut Context,
+    log: LogSlot,
+    page: &WholePage<'_>,
+    reused_versions: &mut ReusedVersions,
+) {
+    let head = page.head();
+    let (gaps, mut drops_left) = (states.gaps.find(head.owner, head.life), DROPS_AT_ONCE);
+    let mut drafts = page.entries().map(|entry| entry.draft).peekable();
+    let mut next = states.store.first_after(log, head.base);
+    while let Some(slot) = next.filter(|slot| states.store.get(*slot).version() <= head.upto) {
+        next = states.store.next_in_log(slot);
+        let entry = *states.store.get(slot);
+        while drafts.next_if(|draft| draft.version < entry.version()).is_some() {}
+        if let Some(draft) = drafts.next_if(|draft| draft.version == entry.version()) {
+            if entry.sends == MAYBE_REMOVED {
+                states.store.get_mut(slot).sends = SENDS_DONE;
+            }
+            reused_versions.extend((entry.check < draft.check).then_some(draft.version));
+        } else if shows_end(&states.store, page, slot) {
+            if let Some(index) = gaps {
+                states.store.get_mut(slot).sends = MAYBE_REMOVED;
+                states.gaps.get_mut(index).has_maybe_removed = true;
+            } else if drops_left == 0 {
+                states.store.get_mut(slot).sends = MAYBE_REMOVED;
+                states.chores.add(log, Chore::DropOmitted, entry.version() - 1);
+                states.jobs.wake(cx);
+            } else {
+                drops_left -= 1;
+                states.drop_omitted(cx, slot);
+            }
+        }
+    }
+}
+
+/// Whether a page that omits an entry shows that it is gone.
+fn shows_end(store: &Store, page: &WholePage<'_>, slot: EntrySlot) -> bool {
+    let (head, entry) = (page.head(), store.get(slot));
+    // Old data folders have dropped such contributions without raising the floor.
+    let is_old = entry.is_shared() && store.log(entry.log()).id().kind() == LogKind::Named;
+    (entry.version() <= head.floor || is_old)
+        && store.key(slot) != HEADER_KEY
+        && !store.is_replaced_by(slot, entry.log(), page)
+}
+
+/// Returns the beginning of a page that omits at most [`OMITTED_MAX`] of the entries that are held here. Any beginning
+/// of a page is a page, and the rest is requested again.
+fn part_to_apply<'a>(store: &Store, log: LogSlot, page: &WholePage<'a>) -> WholePage<'a> {
+    let StateHead { base, upto, .. } = page.head();
+    let held = store.entries_after(log, base).map(|slot| store.get(slot).version());
+    let too_many = held.take_while(|version| *version <= upto).nth(page.len() + OMITTED_MAX);
+    too_many.filter(|version| *version > base + 1).map_or(*page, |version| page.up_to(version - 1))
 }

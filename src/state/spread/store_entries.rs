@@ -6,8 +6,7 @@
 
 use arrayvec::ArrayVec;
 
-use crate::bounded::MemberSlot;
-use crate::bounded::{EntrySlot, LogSlot};
+use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::chains::{Descent, GOING_MAX, add_earlier_generations};
@@ -17,14 +16,14 @@ use crate::state::repair::missing_versions::Gaps;
 use crate::state::store::{Aside, Born, EntryStage, FEW, Full, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
-use crate::wire::Draft;
+use crate::wire::{Draft, RawSequence};
 
 /// The number of times that this node forwards an entry that is already [settled](crate::state) on arrival. It is a
 /// compromise: this node does not know whether half of the cluster lacks the entry, or hardly any member.
 const SENDS_OF_OLD_ENTRIES: u32 = 2;
 /// The slots of the entries that a new entry replaces. An attribute has at most one. A contribution
 /// to a shared key can replace several contributions from earlier generations of its writer.
-pub(in crate::state) type Replaced = ArrayVec<EntrySlot, GOING_MAX>;
+pub(crate) type Replaced = ArrayVec<EntrySlot, GOING_MAX>;
 
 /// Asks for the versions that an unset names and this node lacks. They may have left no entry, so that no comparison finds
 /// the gap, and the unset would wait for them for good.
@@ -42,7 +41,7 @@ fn fetch_unseen_targets(store: &Store, gaps: &mut Gaps, unset: EntrySlot) {
 impl States {
     /// Handles an entry that was just stored: queues it for gossip and the eager push, settles it or schedules that,
     /// and reports it to the program. `from` is the sender, or `None` if this node has written the entry.
-    pub(in crate::state) fn on_entry_stored(
+    pub(crate) fn on_entry_stored(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -108,13 +107,7 @@ impl States {
     /// effect, and replace their predecessors. Stops early and returns `false` if a long [chain](crate::state::chains) has
     /// to go first.
     #[must_use]
-    pub(in crate::state) fn advance_watermark(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        log: LogSlot,
-        to: u64,
-    ) -> bool {
+    pub(super) fn advance_watermark(&mut self, cx: &mut Context, members: &Members, log: LogSlot, to: u64) -> bool {
         if to <= self.store.log(log).complete {
             return true;
         }
@@ -160,7 +153,7 @@ impl States {
     }
 
     /// Stores an entry of a log in place of the entries `replaced`, and returns its slot.
-    pub(in crate::state) fn store_entry(
+    pub(crate) fn store_entry(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -234,7 +227,7 @@ impl States {
     /// Removes an entry that a page of its log shows to be gone, and reports that. Leaves it to a chore if a long
     /// [chain](crate::state::chains) has to go first. An unset stays until its effect shows here, unless it
     /// keeps the room of the entries that would show that.
-    pub(in crate::state) fn drop_omitted(&mut self, cx: &mut Context, slot: EntrySlot) {
+    pub(crate) fn drop_omitted(&mut self, cx: &mut Context, slot: EntrySlot) {
         let is_needed = self.reader().is_needed_unset_in(self.store.stamp_of(slot).log(), &self.store.draft(slot));
         if is_needed && cx.life.refused_at.is_none() {
             return fetch_unseen_targets(&self.store, &mut self.gaps, slot);
@@ -258,7 +251,7 @@ impl States {
     /// An entry that is [held back](crate::state::store::Store::is_held_back) has not replaced its predecessor yet, and
     /// a floor above the gap would show the missing versions as removed. So its version counts as missing again
     /// instead.
-    pub(in crate::state) fn drop_for_good(&mut self, cx: &mut Context, slot: EntrySlot) {
+    pub(crate) fn drop_for_good(&mut self, cx: &mut Context, slot: EntrySlot) {
         let (now, entry) = (cx.now(), *self.store.get(slot));
         if self.is_watched(slot) && self.reader().is_unset_beside_value(slot) {
             self.report_change(cx, slot, false);
@@ -274,11 +267,76 @@ impl States {
 
     /// Removes an entry. Its hash leaves the fingerprint at once, unlike that of an entry that a later write has
     /// replaced.
-    pub(in crate::state) fn drop_entry(&mut self, now: Instant, slot: EntrySlot) {
+    pub(crate) fn drop_entry(&mut self, now: Instant, slot: EntrySlot) {
         let root = self.root();
         self.deadlines.cancel(slot);
         self.store.remove(slot);
         self.note_root_change(now, root);
+    }
+
+    /// Advances the [watermark](crate::state) of a log to its first remaining gap, after a page of the log was applied.
+    /// It passes at most `entries_max` entries, and leaves the others to a [chore](Chore::Advance). Returns how many it has
+    /// passed, or `entries_max` if it has spent a step on a [chain](crate::state::chains).
+    pub(crate) fn advance_over_gaps(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        log: LogSlot,
+        entries_max: usize,
+    ) -> usize {
+        let record = *self.store.log(log);
+        let gaps = &mut self.gaps;
+        let Some(index) = gaps.find(record.owner, record.generation) else { return 0 };
+        let (log_gaps, mut reached) = (*gaps.get(index), gaps.complete_upto(index));
+        debug_assert!(log_gaps.held_upto <= reached && reached <= log_gaps.known_upto);
+        if log_gaps.held_upto > record.complete {
+            // Since the gaps were recorded, this node has dropped the log, or a part of it. So forget the gaps. The
+            // next comparison finds everything that is missing.
+            gaps.forget(index);
+            return 0;
+        }
+        // Most pages leave the first gap open, and need no search for the watermark.
+        let advances = reached > record.complete;
+        if advances {
+            let _bookmarked = self.store.go_to_version(log, record.complete);
+        }
+        let entries = advances.then(|| self.store.entries_after(log, record.complete));
+        let versions = entries.into_iter().flatten().map(|slot| self.store.get(slot).version());
+        let (passed, last) = (1..)
+            .zip(versions.take_while(|version| *version <= reached))
+            .take(entries_max + 1)
+            .last()
+            .unwrap_or_default();
+        if passed > entries_max {
+            reached = last - 1;
+        }
+        let has_advanced = self.advance_watermark(cx, members, log, reached);
+        if passed > entries_max || !has_advanced {
+            self.chores.add(log, Chore::Advance, RawSequence::MAX);
+            self.jobs.wake(cx);
+        }
+        if !has_advanced {
+            return entries_max;
+        }
+        let is_filled = reached == log_gaps.known_upto;
+        if is_filled {
+            self.gaps.forget_log(record.id());
+        }
+        // A missing version may be the write that replaced an omitted entry. So omitted entries count as removed only
+        // when no gap is left, except in a log under a member's name.
+        if is_filled || record.id().kind() == LogKind::Named {
+            let record = self.store.log_mut(log);
+            record.floor = record.floor.max(log_gaps.floor.min(reached).min(record.complete));
+        }
+        if is_filled {
+            if log_gaps.has_maybe_removed {
+                self.chores.add(log, Chore::DropOmitted, 0);
+            }
+            self.gossip.resume(&self.store, log);
+            self.chores.add(log, Chore::CheckTargets, log_gaps.held_upto);
+            self.jobs.wake(cx);
+        }
+        passed
     }
 }
 
@@ -294,7 +352,7 @@ fn predecessor(store: &Store, slot: EntrySlot) -> Option<EntrySlot> {
 /// Returns the slots of the entries that a new entry replaces, or `None` if the new entry is itself known or
 /// superseded. A key that only its owner writes has one entry, from the latest generation. A contribution replaces
 /// the one in the same log, and its [targets](crate::state::shared) in earlier generations of the same owner.
-pub(in crate::state) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'_>) -> Option<Replaced> {
+pub(crate) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'_>) -> Option<Replaced> {
     let record = store.log(log);
     let (owner, generation) = (record.owner, record.generation);
     let mut replaced = Replaced::new();

@@ -1,8 +1,12 @@
 //! The budget and the cursors with which a [job](crate::state::jobs) passes over the store in steps. The store may
 //! change between any two calls. A cursor returns each log or entry that stays, and may miss those that are added.
 
+use super::siblings::Shape;
 use super::{LogId, Store};
 use crate::bounded::{EntrySlot, LogSlot};
+use crate::events::Key;
+use crate::types::NodeId;
+use crate::wire::shared_hash;
 
 /// The work that one call may still do, counted in entries that are looked at.
 #[derive(Clone, Copy, Debug)]
@@ -139,5 +143,40 @@ pub fn sample_logs(store: &Store, cursor: &mut LogSlot, count: usize, mut visit:
         if !store.is_hidden(log) {
             visit(log);
         }
+    }
+}
+
+/// Goes through the [lists](super::siblings) of a shared key. The store may change between any two calls. The walk returns
+/// each entry that stays in its list, and may miss the others. If its next entry has gone, it begins that list again.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyWalk {
+    pub key: Key,
+    hash: NodeId,
+    /// The list that the walk has reached.
+    shape: Option<Shape>,
+    /// The next entry of this list, or `None` after its last one.
+    next: Option<EntrySlot>,
+}
+
+impl KeyWalk {
+    pub fn new(key: Key) -> Self {
+        Self { key, hash: shared_hash(key.as_bytes()), shape: None, next: None }
+    }
+
+    /// Returns the next entry, which may be hidden, or `None` after the last one.
+    pub fn next(&mut self, store: &Store) -> Option<EntrySlot> {
+        let (key, siblings) = (self.key.as_bytes(), &store.records.siblings);
+        // Another entry of the list may have taken the slot. That is no harm, since new entries come before the old ones.
+        let is_there = |slot: &EntrySlot| siblings[slot.index()].is_in(self.hash, self.shape);
+        let next_list = || {
+            let lowest = self.shape.map_or(0, |shape| shape.rank() + u32::from(self.next.is_none()));
+            let lists = store.lists(self.hash, key).filter(|(_, shape)| shape.rank() >= lowest);
+            lists.min_by_key(|(_, shape)| shape.rank()).map(|(first, _)| first)
+        };
+        let slot = self.next.filter(is_there).or_else(next_list)?;
+        store.touch(1);
+        let sibling = &siblings[slot.index()];
+        (self.shape, self.next) = (sibling.shape, sibling.next.checked_sub(1).map(EntrySlot::new));
+        Some(slot)
     }
 }

@@ -1,9 +1,18 @@
 //! Defines an entry of the replicated state: a key with its value, its properties, and a hash that shows whether the
 //! entry is intact.
+//!
+//! # The time of a write
+//! Stores the time at which an entry of the replicated state was written, even if this was before the node's clock
+//! began.
+//!
+//! The clock of a node may begin at 0 when the node starts, but a new member also receives entries that are days old.
+//! If the times of these entries were stored as [`Instant::as_nanos`], which is 0 for all times before the beginning of
+//! the clock, the entries would seem to be as young as the node. Their times to live would then begin anew, and
+//! removals would be remembered for longer than at other members. So a [`Born`] counts from 49 days before the
+//! beginning of the clock.
 
-use super::born::Born;
 use crate::bounded::LogSlot;
-use crate::types::Class;
+use crate::types::{Class, Instant, Span};
 use crate::wire::{Draft, Nature, RawSequence, STORED_KEY_MAX};
 
 /// The value of [`Entry::sends`] for an entry that gossip rounds do not send any more. A count of transmissions never
@@ -38,12 +47,12 @@ pub struct Entry {
     /// [settled](crate::state) entry may arrive without an age, and is then treated as if it had just settled.
     pub born: Born,
     /// The offset of the key and the value in the arena.
-    pub(in crate::state) text_offset: u32,
+    pub(super) text_offset: u32,
     /// The entry with the next lower version in the same log: its slot plus one, or 0 for none.
-    pub(in crate::state) previous: u32,
+    pub(crate) previous: u32,
     /// If this slot holds an entry: the entry with the next higher version in the same log. If it is free: the next
     /// free slot. In both cases, this is the number of a slot plus one, or 0 for none.
-    pub(in crate::state) next: u32,
+    pub(crate) next: u32,
     /// The slot of the entry's log.
     log: [u8; 3],
     /// The number of times that gossip rounds have sent the entry, or have skipped it because the receiver had it.
@@ -51,10 +60,10 @@ pub struct Entry {
     /// [`MAYBE_REMOVED`].
     pub sends: u8,
     version: RawSequence,
-    pub(in crate::state) key_len: u8,
+    pub(crate) key_len: u8,
     /// The bits of the entry's [`Nature`], then two bits for its [`EntryStage`], then one bit that says whether it has
     /// a time to live.
-    pub(in crate::state) flags: u8,
+    pub(crate) flags: u8,
 }
 
 const _: () = assert!(size_of::<Entry>() == 40);
@@ -72,7 +81,7 @@ const _: () = {
 };
 
 impl Entry {
-    pub(in crate::state) const NONE: Self = Self {
+    pub(crate) const NONE: Self = Self {
         check: 0,
         born: Born::NONE,
         text_offset: 0,
@@ -86,12 +95,12 @@ impl Entry {
     };
 
     /// Returns the content of a free slot. `next` is the next free slot plus one, or 0 for none.
-    pub(in crate::state) const fn free(next: u32) -> Self {
+    pub(crate) const fn free(next: u32) -> Self {
         Self { next, ..Self::NONE }
     }
 
     /// Returns a new entry for a log. Its stage is [`EntryStage::Settling`], and it is not linked into the log yet.
-    pub(in crate::state) fn new(log: LogSlot, text_offset: u32, draft: &Draft<'_>, born: Born) -> Self {
+    pub(crate) fn new(log: LogSlot, text_offset: u32, draft: &Draft<'_>, born: Born) -> Self {
         debug_assert!(draft.version > 0 && draft.version <= RawSequence::MAX);
         debug_assert!(!draft.key.is_empty() && draft.key.len() <= STORED_KEY_MAX);
         let [a, b, c, _] = log.number().to_le_bytes();
@@ -167,11 +176,11 @@ impl Entry {
     /// The number of bits that [`Entry::flip`] can change: 5 for the [`Nature`], 1 for the presence of a time to live,
     /// and 48 for the version.
     #[cfg(feature = "sim-hooks")]
-    pub(in crate::state) const PROTECTED_BITS: usize = 5 + 1 + 48;
+    pub(crate) const PROTECTED_BITS: usize = 5 + 1 + 48;
 
     /// Changes one bit, as a memory error would.
     #[cfg(feature = "sim-hooks")]
-    pub(in crate::state) const fn flip(&mut self, bit: usize) {
+    pub(crate) const fn flip(&mut self, bit: usize) {
         match bit {
             0..5 => self.flags ^= 1 << bit,
             5 => self.flags ^= HAS_TTL,
@@ -195,5 +204,52 @@ impl Entry {
     #[must_use]
     pub const fn is_shared(&self) -> bool {
         self.flags & 8 != 0
+    }
+}
+
+/// The greatest age that can be stored: ages are sent as milliseconds in 32 bits.
+const OLDEST: Span = Span::millis(u32::MAX as u64);
+
+/// The time at which an entry was written, by this node's clock. It may lie up to 49 days before the clock began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Born(u64);
+
+impl Born {
+    /// The earliest time that can be stored. Free slots of the store contain it.
+    pub(crate) const NONE: Self = Self(0);
+
+    /// Returns the time that was `age` ago.
+    #[must_use]
+    pub const fn ago(now: Instant, age: Span) -> Self {
+        Self(now.as_nanos().saturating_add(OLDEST.as_nanos()).saturating_sub(age.as_nanos()))
+    }
+
+    /// Returns the time that has passed since the write.
+    #[must_use]
+    pub const fn age(self, now: Instant) -> Span {
+        Span::nanos(now.as_nanos().saturating_add(OLDEST.as_nanos()).saturating_sub(self.0))
+    }
+
+    /// Returns the time at which the entry reaches this age, or the beginning of the clock if that is later.
+    #[must_use]
+    pub const fn at_age(self, age: Span) -> Instant {
+        Instant::from_nanos(self.0.saturating_add(age.as_nanos()).saturating_sub(OLDEST.as_nanos()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_may_predate_the_clock() {
+        let now = Instant::from_nanos(5_000_000_000);
+        for age in [Span::ZERO, Span::secs(5), Span::secs(6), Span::secs(86_400), OLDEST] {
+            let born = Born::ago(now, age);
+            assert_eq!(born.age(now), age);
+            assert_eq!(born.age(now + Span::secs(1)), Span::nanos(age.as_nanos() + 1_000_000_000));
+            assert_eq!(born.at_age(Span::nanos(age.as_nanos() + 7)), now + Span::nanos(7));
+            assert!(born.at_age(age.saturating_sub(Span::secs(1))) <= now);
+        }
     }
 }

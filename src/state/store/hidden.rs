@@ -141,7 +141,7 @@ impl Store {
         self.note_doom(slot);
     }
 
-    /// Sets an entry [aside](super::aside) if it or its log is doomed, and otherwise back. Returns whether it has moved.
+    /// Sets an entry [aside](super::inactive) if it or its log is doomed, and otherwise back. Returns whether it has moved.
     pub fn note_doom(&mut self, slot: EntrySlot) -> bool {
         self.set_aside(slot, Aside::Doomed, self.is_doomed(slot) || self.is_in_doomed_log(slot))
     }

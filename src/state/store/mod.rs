@@ -1,73 +1,57 @@
-//! Stores the keys and values of all members. `slots` inserts and removes entries.
-//! `logs` manages the logs, `order` links the entries of a log, `siblings`,
-//! `overwritten`, `aside`, `names`, `mentions` and `times` find those of a shared key, `sums` maintains the [fingerprint](crate::state), `tracking`
-//! records changes for snapshots, and `changed` for views. `cursors`, `key_walk`, `hidden` and `unset_marks` serve the
-//! [jobs](crate::state::jobs). `room` counts the entries. `queries`, `pages` and `writers` only interpret the entries.
+//! Stores the keys and values of all members.
 //!
-//! An ephemeral attribute has one entry: the write of the latest generation, and within a generation the one
-//! with the highest version. A
-//! shared key has one entry for each contribution.
+//! | file | job |
+//! |---|---|
+//! | `entry`, `slots` | defines an entry; inserts and removes entries, and maintains the [fingerprint](crate::state) |
+//! | `logs`, `order` | manages the logs; links the entries of each |
+//! | `siblings`, `names`, `inactive` | find the entries of a shared key, and skip those that do not count |
+//! | `room` | counts the entries, and checks the room for more |
+//! | `tracking` | records the changes for snapshots and views |
+//! | `cursors`, `hidden` | serve the [jobs](crate::state::jobs) |
+//!
+//! An ephemeral attribute has one entry: the write of the latest generation, and within a generation the one with the
+//! highest version. A shared key has one entry for each contribution.
 //!
 //! The fingerprint includes an entry once it has [settled](crate::state). The age of the entry decides, not the time of
 //! its arrival, so all nodes change their fingerprints at nearly the same time, and healthy nodes agree while others
 //! write. For the same reason, a superseded entry stays in the fingerprint as a [ghost](EntryStage::Superseded) until
 //! its successor has settled.
 
-mod aside;
-mod born;
-mod changed;
 mod cursors;
 mod entry;
 mod hidden;
-mod key_walk;
-mod log;
+mod inactive;
 mod logs;
-#[cfg(feature = "sim-hooks")]
-mod memory_errors;
-mod mentions;
 mod names;
 mod order;
-mod overwritten;
-mod pages;
-mod queries;
 mod room;
 mod siblings;
-mod sizes;
 mod slots;
-mod sums;
 #[cfg(test)]
 mod tests;
-mod times;
 mod tracking;
-mod unset_marks;
-mod writers;
 
 pub use super::encoding::Stamp;
 pub(crate) use super::encoding::{LogId, LogKind};
-pub(crate) use born::Born;
-pub(crate) use changed::KeyChanges;
-pub(crate) use cursors::{Budget, LogCursor, Stop, Tour, sample_logs};
-pub(crate) use entry::{Entry, EntryStage, MAYBE_REMOVED, SENDS_DONE};
-pub(crate) use key_walk::KeyWalk;
-pub(crate) use log::Log;
-#[cfg(feature = "sim-hooks")]
-pub use memory_errors::PROTECTED_BITS;
-pub(crate) use mentions::Mention;
-pub(crate) use pages::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
+pub(crate) use cursors::{Budget, KeyWalk, LogCursor, Stop, Tour, sample_logs};
+pub(crate) use entry::{Born, Entry, EntryStage, MAYBE_REMOVED, SENDS_DONE};
+pub(crate) use logs::{HEADER_KEY, Log, header_of_log};
+pub(crate) use names::Mention;
+pub(crate) use order::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, LogRoom, Used};
-pub(crate) use siblings::{Aside, FEW, Rules, Shape};
-pub(crate) use times::Time;
-pub(crate) use tracking::CopiedLog;
-pub(crate) use writers::{HEADER_KEY, header_of_log};
+pub(crate) use siblings::{Aside, FEW, Rules, Shape, Time};
+#[cfg(feature = "sim-hooks")]
+pub use slots::PROTECTED_BITS;
+pub(crate) use tracking::{CopiedLog, KeyChanges};
 
 use crate::bounded::{Arena, EntrySlot, Forest, Index, LogSlot, SlotSet, Tree, boxed_slice};
 use crate::config::Limits;
 use crate::types::{NodeId, Span};
-use crate::wire::{Draft, STATE_BUCKETS, TTL_LEN, key_hash};
+use crate::wire::{Draft, STATE_BUCKETS, TTL_LEN, WholePage, key_hash};
 use hidden::Hidden;
 use names::Names;
+use room::{arena_capacity, entries_max, entry_slots};
 use siblings::{Sibling, unset_hash, writer_hash};
-use sizes::{arena_capacity, entries_max, entry_slots};
 
 /// For each byte written, the compaction of the [`Arena`] scans at most about this many stored bytes.
 const PACE: usize = 64;
@@ -137,7 +121,7 @@ pub struct Store {
     pub reserved: Used,
     /// This node's id, between two such steps. The room of its attributes that go meanwhile is reserved too.
     pub reserved_by: Option<NodeId>,
-    /// The room for the retractions that the [marked](unset_marks) entries wait for. Nothing else may take it.
+    /// The room for the retractions that the [marked](inactive) entries wait for. Nothing else may take it.
     /// It grows by the room that a retraction frees, and ends with the last mark.
     pub for_unsets: LogRoom,
     records: Records,
@@ -167,7 +151,7 @@ pub struct Store {
     /// The last number that was given to a log that had been archived before, and was written again.
     pub archived_again: u64,
     hidden: Hidden,
-    /// The first entry of each list that [is marked as unset](unset_marks).
+    /// The first entry of each list that [is marked as unset](inactive).
     unset: SlotSet<EntrySlot>,
     /// Finds the slots of [`logs`] by their ids.
     owner_index: Index<LogSlot>,
@@ -393,5 +377,56 @@ impl Store {
                 && self.key(slot) == key
                 && is_wanted(entry.log())
         })
+    }
+
+    /// Returns the stamp of the entry in a slot: its owner, generation and version.
+    pub fn stamp_of(&self, slot: EntrySlot) -> Stamp {
+        let entry = self.get(slot);
+        let log = self.log(entry.log());
+        Stamp { owner: log.owner, life: log.generation, version: entry.version() }
+    }
+
+    /// Whether an entry is *held back*: it follows a gap in a writer log, and has no effect until the gap is filled.
+    pub fn is_held_back(&self, slot: EntrySlot) -> bool {
+        let (entry, log) = (self.get(slot), self.log(self.get(slot).log()));
+        entry.version() > log.complete && log.id().kind().is_of_writer()
+    }
+
+    /// Whether this node lacks earlier writes of the member that has written an entry. Returns `false` for the entries
+    /// of this node's present generation.
+    pub fn is_after_gap(&self, me: NodeId, slot: EntrySlot) -> bool {
+        let entry = self.get(slot);
+        let log = self.log(entry.log());
+        entry.version() > log.complete && !(log.owner == me && log.owner_is_up)
+    }
+
+    /// Whether a slot has the same entry as before. A write of this node may remove other entries, and take their
+    /// slots.
+    pub fn still_holds(&self, slot: EntrySlot, entry: &Entry) -> bool {
+        self.get(slot).is_held() && self.get(slot).write_id() == entry.write_id()
+    }
+
+    /// Whether an entry still matches the hash that its owner gave it.
+    pub fn is_intact(&self, slot: EntrySlot) -> bool {
+        let log = self.log(self.get(slot).log());
+        self.draft(slot).is_whole(log.owner, log.generation)
+    }
+
+    /// Whether the sender has forgotten more versions (up to `floor`) only because an entry has expired there, or an unset has
+    /// ended, a little earlier than here. The log need not be fetched again then.
+    pub fn is_about_to_end(&self, log: LogSlot, floor: u64) -> bool {
+        let record = self.log(log);
+        let is_ending = |slot| self.get(slot).has_ttl() || self.shape_of(slot).is_some_and(Shape::is_unset_of_accounts);
+        floor > record.floor && self.find_version(log, floor).is_some_and(is_ending)
+    }
+
+    /// Whether a page has another write of the same key, so that the key is not gone.
+    pub fn is_replaced_by(&self, slot: EntrySlot, log: LogSlot, page: &WholePage<'_>) -> bool {
+        let (held, shared, complete) = (self.key(slot), self.get(slot).is_shared(), self.log(log).complete);
+        // The floor of a converted log is no proof that an overwriting write has ever spread.
+        let after = if self.log(log).id().is_converted() { 0 } else { complete };
+        page.entries()
+            .map(|entry| entry.draft)
+            .any(|draft| draft.version > after && draft.key == held && draft.nature.shared == shared)
     }
 }

@@ -2,20 +2,26 @@
 //!
 //! The entries of a key that have the same [`Shape`] form a list, and an index has the first entry of each list. So a
 //! write finds the few entries that concern it, without a look at the others.
+//!
+//! Each list of entries with the rule `Latest` is also a tree, with the latest entry first. So a write finds the latest
+//! time without a look at all concurrent values. Most lists have one entry, whose tree takes neither time nor physical memory.
 
-use super::{LogId, LogKind, Stamp, Store};
+use super::{LogId, LogKind, Records, Stamp, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::{Contribution, Removals};
 use crate::types::{MergeRule, NodeId};
 use crate::wire::shared_hash;
 
-/// The [group](Shape::group) of retractions, and of [overwritten](super::overwritten) entries.
+/// The [group](Shape::group) of retractions, and of [overwritten](super::inactive) entries.
 pub(super) const OVERWRITTEN: u8 = u8::MAX;
 
 /// The number of entries of a key that a call may look at one by one, although it needs only one or two of them.
 pub const FEW: usize = 8;
 
-/// A reason for which an entry is set [aside](super::aside). Several may apply.
+/// Marks the first entry of a list in [`Sibling::previous`]. No slot is that high.
+const FIRST: u32 = 1 << 31;
+
+/// A reason for which an entry is set [aside](super::inactive). Several may apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aside {
     /// The entry or its log is [doomed](super::hidden). It counts until all doomed entries are hidden.
@@ -32,9 +38,9 @@ pub struct Shape {
     /// The merge rule. `None` if the entry has no value: it is a tombstone, an unset or malformed.
     pub rule: Option<MergeRule>,
     flags: u8,
-    /// Separates the entries that are [unset](super::unset_marks) from later ones of the same shape.
+    /// Separates the entries that are [unset](super::inactive) from later ones of the same shape.
     pub(super) group: u8,
-    /// One bit for each reason for which the entries are set [aside](super::aside).
+    /// One bit for each reason for which the entries are set [aside](super::inactive).
     pub(super) aside: u8,
 }
 
@@ -142,9 +148,6 @@ pub enum Rules {
     Only(MergeRule),
     Several,
 }
-
-/// Marks the first entry of a list in [`Sibling::previous`]. No slot is that high.
-const FIRST: u32 = 1 << 31;
 
 /// The place of an entry in its list. A link is a slot plus one, or 0 for none.
 #[derive(Clone, Copy, Debug, Default)]
@@ -348,5 +351,40 @@ impl Store {
             self.unset.remove(slot);
             first.into_iter().for_each(|first| self.unset.insert(first));
         }
+    }
+}
+
+/// The hybrid clock of a write, and its stamp, which breaks a tie.
+pub type Time = (u64, Stamp);
+
+impl Records {
+    fn time_of(&self, slot: EntrySlot) -> Time {
+        let entry = &self.entries[slot.index()];
+        let clock = Contribution::read(self.content(slot).2).map_or(0, |it| it.head.clock);
+        (clock, self.logs[entry.log().index()].id().at(entry.version()))
+    }
+}
+
+impl Store {
+    /// Returns the entries of each wanted list of a key that [has clocks](Shape::has_clock), the latest first. Skips the
+    /// entries whose time `is_later` accepts. `is_wanted` gets the first entry and the shape of a list.
+    pub fn by_time<'a>(
+        &'a self,
+        key: &'a [u8],
+        is_wanted: impl Fn(EntrySlot, Shape) -> bool + 'a,
+        is_later: impl Fn(Time) -> bool + Copy + 'a,
+    ) -> impl Iterator<Item = impl Iterator<Item = (EntrySlot, Time)> + 'a> + 'a {
+        let lists = self.lists(shared_hash(key), key);
+        let shown = lists.filter(|(_, shape)| !self.hides(*shape) && !shape.is_aside(Aside::HeldBack));
+        shown.filter(move |(first, shape)| shape.has_clock() && is_wanted(*first, *shape)).map(move |(first, _)| {
+            let slots = self.times.iter_from(first, move |slot| is_later(self.records.time_of(slot)));
+            slots.inspect(|_| self.touch(1)).map(|slot| (slot, self.records.time_of(slot)))
+        })
+    }
+
+    /// Adds an entry to the tree of the list that begins with `first`.
+    fn add_time(&mut self, slot: EntrySlot, first: EntrySlot) {
+        let (records, time) = (&self.records, self.records.time_of(slot));
+        self.times.insert(slot, first, |other| records.time_of(other) > time);
     }
 }

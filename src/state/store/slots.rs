@@ -1,9 +1,13 @@
 //! Puts entries into slots and takes them out, and keeps all indexes and counts of the store in step with that.
+//!
+//! That includes the sums over the hashes of all [settled](crate::state) entries and [remnants](EntryStage::Superseded):
+//! one for each log, one for each bucket, and the fingerprint over all. Two nodes compare these sums to find out whether
+//! they have the same entries.
 
 use super::siblings::Sibling;
 use super::{Born, Entry, EntryStage, Full, HEADER_KEY, Records, Store, Used};
 use crate::bounded::{EntrySlot, LogSlot};
-use crate::wire::{Draft, key_hash};
+use crate::wire::{Draft, key_hash, state_bucket_of};
 
 impl Store {
     /// Stores an entry that replaces no other one, and returns its slot.
@@ -181,6 +185,99 @@ impl Store {
         }
         if self.supersede(slot) {
             self.release_ghost(slot);
+        }
+    }
+
+    /// Returns the state [fingerprint](crate::state).
+    #[must_use]
+    pub const fn root(&self) -> u64 {
+        self.root
+    }
+
+    /// Returns the part of the state fingerprint that comes from one [bucket](crate::state).
+    #[must_use]
+    pub const fn bucket_sum(&self, bucket: usize) -> u64 {
+        self.bucket_sums[bucket]
+    }
+
+    /// Frees the slot of a replaced entry that was kept only for its hash, and removes the hash from the fingerprint.
+    pub fn release_ghost(&mut self, slot: EntrySlot) {
+        debug_assert_eq!(self.records.entries[slot.index()].stage(), EntryStage::Superseded);
+        self.update_sums(slot, u64::wrapping_sub);
+        let log = self.records.entries[slot.index()].log();
+        self.records.logs[log.index()].ghosts -= 1;
+        self.ghosts.remove(slot);
+        self.free_slot(slot);
+    }
+
+    /// Marks an entry as [settled](crate::state), and adds its hash to the state fingerprint.
+    pub fn settle(&mut self, slot: EntrySlot) {
+        debug_assert_eq!(self.records.entries[slot.index()].stage(), EntryStage::Settling);
+        self.records.entries[slot.index()].set_stage(EntryStage::Settled);
+        self.settling_count -= 1;
+        self.update_sums(slot, u64::wrapping_add);
+    }
+
+    /// Adds the hash of an entry to the sums of its log and its bucket and to the state fingerprint, or subtracts it.
+    /// `apply` is the addition or the subtraction.
+    pub(super) fn update_sums(&mut self, slot: EntrySlot, apply: fn(u64, u64) -> u64) {
+        let entry = self.records.entries[slot.index()];
+        self.touch(1);
+        let log = &mut self.records.logs[entry.log().index()];
+        let before = log.sum();
+        log.update_sums(&entry, apply);
+        self.apply_sum_change(entry.log(), before);
+    }
+
+    /// Updates the sum of a log's bucket and the state fingerprint, after the sum of the log has changed. `before` is
+    /// the former sum of the log.
+    fn apply_sum_change(&mut self, log: LogSlot, before: u64) {
+        let log = &self.records.logs[log.index()];
+        let change = log.sum().wrapping_sub(before);
+        let sum = &mut self.bucket_sums[state_bucket_of(log.owner)];
+        *sum = sum.wrapping_add(change);
+        self.root = self.root.wrapping_add(change);
+    }
+
+    /// Computes the state fingerprint anew from all entries. Tests compare it with the stored one.
+    #[cfg(any(test, feature = "sim-hooks"))]
+    #[must_use]
+    pub fn recomputed_root(&self) -> u64 {
+        let counts = |entry: &&super::entry::Entry| {
+            let owner_is_up = self.records.logs[entry.log().index()].owner_is_up;
+            matches!(entry.stage(), EntryStage::Settled | EntryStage::Superseded)
+                && (owner_is_up || !entry.is_ephemeral())
+        };
+        self.records.entries.iter().filter(counts).fold(0, |sum, entry| sum.wrapping_add(entry.check))
+    }
+
+    /// Sets whether the owner of a log is up, in the generation that wrote the log. Only then do its ephemeral entries
+    /// count in the state fingerprint.
+    pub fn set_owner_up(&mut self, log: LogSlot, is_up: bool) {
+        self.unindex_log(log);
+        let record = &mut self.records.logs[log.index()];
+        let before = record.sum();
+        record.set_owner_up(is_up);
+        self.apply_sum_change(log, before);
+        self.index_log(log);
+    }
+}
+
+/// The number of bits of an entry that its hash protects, not counting the bits of its key and value.
+#[cfg(feature = "sim-hooks")]
+pub const PROTECTED_BITS: usize = 64 + 8 + Entry::PROTECTED_BITS;
+
+#[cfg(feature = "sim-hooks")]
+impl Store {
+    /// Flips one bit of an entry, as a memory error would. The bits up to [`PROTECTED_BITS`] are those of the entry
+    /// itself, and the bits of its key and value follow.
+    pub fn flip(&mut self, slot: EntrySlot, bit: usize) {
+        let entry = &mut self.records.entries[slot.index()];
+        match bit {
+            0..64 => entry.check ^= 1 << bit,
+            64..72 => entry.key_len ^= 1 << (bit - 64),
+            72..PROTECTED_BITS => entry.flip(bit - 72),
+            _ => self.records.arena.flip(entry.text_offset, bit - PROTECTED_BITS),
         }
     }
 }

@@ -1,8 +1,7 @@
 //! Finds out which members hold a write. [`Survey`] has the rules, and this file connects it to the
 //! members, the store and the disk.
 
-mod overwrites;
-mod pages;
+mod own_writes;
 pub(crate) mod survey;
 mod survey_answers;
 
@@ -11,15 +10,15 @@ use core::ops::Range;
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
+use crate::state::Reader;
 use crate::state::keys::write::check_phase;
 use crate::state::messages::survey_of_logs::{LOGS_MAX, Logs, RawLogsSurveyed, Status};
-use crate::state::reader::Reader;
 use crate::state::shared::writer_logs::{RECENT_LOGS, WriterLogs};
 use crate::state::store::{EntryStage, LogId, LogKind, Stamp, Store};
 use crate::state::{States, answer};
 use crate::types::{NodeId, Phase, Refusal};
 use crate::wire::{Kind, Progress, RawSequence, RawSurvey, RawSurveyed, StateWant, Writer};
-use pages::Archived;
+use own_writes::Archived;
 use survey::{Coverage, Inability, Next, Reply, Survey, as_confirmed};
 
 const _: () = assert!(RECENT_LOGS + 2 <= LOGS_MAX, "a question holds a write, the named log and the recent ones");
@@ -70,7 +69,7 @@ impl States {
     }
 
     /// Begins the survey that has waited for this node's unsets, if these are complete now.
-    pub(in crate::state) fn resume_survey(&mut self, cx: &mut Context, members: &Members) {
+    pub(super) fn resume_survey(&mut self, cx: &mut Context, members: &Members) {
         let Some(write) = self.survey.postponed().filter(|_| !self.store.has_marks()) else { return };
         if self.on_survey_command(cx, members, write, self.survey.asks_for_disk()).is_err() {
             self.end_survey(cx);
@@ -225,7 +224,7 @@ fn logs_to_survey(
 impl Reader<'_> {
     /// Returns the version up to which this node confirms the writes of a log. Those of a generation that has ended are of no
     /// use any more, and their log is released.
-    pub(in crate::state) fn confirmed_upto(self, members: &Members, log: LogId) -> u64 {
+    pub(super) fn confirmed_upto(self, members: &Members, log: LogId) -> u64 {
         let is_later = |owner| members.table.get(owner).incarnation.generation() > log.generation;
         let has_ended = log.kind() == LogKind::Named && members.table.find(log.owner).is_some_and(is_later);
         if has_ended { RawSequence::MAX } else { self.watermark(log.owner, log.generation) }

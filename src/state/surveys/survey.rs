@@ -5,17 +5,17 @@
 //! A survey ends after [`INTERVALS_MAX`] rounds, or by [`Survey::end`]. It does not end when all have confirmed, because
 //! another member may join; [`Coverage`] then only shows it as not running.
 //!
-//! A survey of this node's own write also covers its other logs, and so all its earlier writes, in [pages](super::pages)
+//! A survey of this node's own write also covers its other logs, and so all its earlier writes, in [pages](super::own_writes)
 //! if they are many. A survey may also ask whether the writes are on disk. Both need the section `survey_of_logs`, which
-//! `disk::stored_surveys` answers.
+//! `disk` answers.
 
-use super::overwrites::Overwrites;
-use super::pages::{Archived, Confirmed, Page};
+use super::own_writes::Overwrites;
+use super::own_writes::{Archived, Confirmed, Page};
 use super::survey_answers::Answers;
 use crate::bounded::MemberSlot;
 use crate::context::Message;
+use crate::state::disk::Kept;
 use crate::state::disk::Ticket;
-use crate::state::disk::kept::Kept;
 use crate::state::messages::survey_of_logs::{Logs, Question, RawLogsSurveyed, Status, SurveyOfLogs};
 use crate::state::store::{Stamp, Store};
 use crate::types::{Instant, NodeId, Span};
@@ -24,7 +24,7 @@ use crate::wire::{Progress, RawSurvey, Writer};
 /// The maximum number of members that a survey asks per gossip interval. With the settings for a LAN, a thousand
 /// members are asked within half a second. A request has 70 bytes, and so has an answer.
 const ASKED_PER_INTERVAL: usize = 256;
-/// The same while [entries precede](super::overwrites) each question.
+/// The same while [entries precede](super::own_writes) each question.
 const ASKED_WITH_ENTRIES: usize = 32;
 /// The maximum duration of a survey in gossip intervals. After that, no member is asked any more, even if some have not
 /// answered or do not hold the write.

@@ -1,4 +1,5 @@
-//! Identifies a log. The id also encodes the kind of the log and its era.
+//! Identifies logs and writes. A [`Stamp`] is a log and a version: a dot, as in dotted version vectors. The id of a log
+//! also encodes its kind and its era.
 //!
 //! A *named log* has the id and the generation of a member. *Writer logs* (values and totals) and checkpoints store
 //! shared keys. They use generations that no member takes, and the lower half of their owner id is their
@@ -10,8 +11,8 @@
 //! | totals | a hash of the process | `0xfa000`, plus 13 more bits of the hash |
 //! | checkpoint | the nonce of the leader's question | `0xfc000`, plus the number of members; or higher, to outrank its parent |
 
-use super::stamp::Stamp;
 use crate::types::{MergeRule, NodeId, RESERVED_GENERATIONS};
+use crate::wire::RawSequence;
 
 const VALUES: u32 = RESERVED_GENERATIONS.start;
 const TOTALS: u32 = VALUES + HASHED_GENERATIONS;
@@ -157,7 +158,59 @@ impl LogId {
     }
 }
 
+/// The identity of a write: its writer, the generation of the writer, and the sequence number within that generation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Stamp {
+    /// The member that wrote.
+    pub owner: NodeId,
+    /// The generation of the writer, which increases with each restart.
+    pub life: u32,
+    /// The sequence number of the write. Each generation of a member numbers its writes from 1.
+    pub version: u64,
+}
+
+const _: () = assert!(Stamp::LEN == size_of::<u64>() + size_of::<u32>() + size_of::<RawSequence>());
+
 impl Stamp {
+    /// The length of an encoded stamp in bytes: 8 for the id of the member, 4 for its generation, and 6 for the
+    /// version.
+    pub const LEN: usize = 18;
+
+    /// Encodes the stamp as it is sent to other members.
+    #[must_use]
+    pub fn to_bytes(self) -> [u8; Self::LEN] {
+        debug_assert!(self.version <= RawSequence::MAX);
+        let mut bytes = [0; Self::LEN];
+        bytes[..8].copy_from_slice(&self.owner.as_u64().to_le_bytes());
+        bytes[8..12].copy_from_slice(&self.life.to_le_bytes());
+        bytes[12..].copy_from_slice(&self.version.to_le_bytes()[..6]);
+        bytes
+    }
+
+    /// Reads the bytes that [`Stamp::to_bytes`] returns.
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8; Self::LEN]) -> Self {
+        let [a, b, c, d, e, f, g, h, i, j, k, l, version @ ..] = *bytes;
+        let [m, n, o, p, q, r] = version;
+        Self {
+            owner: NodeId::from_u64(u64::from_le_bytes([a, b, c, d, e, f, g, h])),
+            life: u32::from_le_bytes([i, j, k, l]),
+            version: u64::from_le_bytes([m, n, o, p, q, r, 0, 0]),
+        }
+    }
+
+    /// Whether both writes belong to the same generation of the same member.
+    #[must_use]
+    pub fn has_same_generation(&self, other: &Self) -> bool {
+        (self.owner, self.life) == (other.owner, other.life)
+    }
+
+    /// Whether this is the same write as `other`, or a later write of the same generation.
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        self.has_same_generation(other) && self.version >= other.version
+    }
+
     /// Returns the log of the write.
     pub(crate) const fn log(&self) -> LogId {
         LogId { owner: self.owner, generation: self.life }
@@ -215,5 +268,19 @@ mod tests {
         assert!(LogId::of_checkpoint(2, 1, 0).outranks(LogId::of_checkpoint(1, 9, 9)));
         assert!(LogId::of_checkpoint(2, 2, 0).outranks(LogId::of_checkpoint(2, 1, 9)));
         assert!(!LogId::of_checkpoint(2, 2, 0).outranks(LogId::of_checkpoint(2, 2, 0)));
+    }
+
+    #[test]
+    fn stamps_survive_a_round_trip() {
+        let stamp =
+            Stamp { owner: NodeId::from_u64(0x0123_4567_89ab_cdef), life: 0x0203_0405, version: 0x0605_0403_0201 };
+        assert_eq!(Stamp::from_bytes(&stamp.to_bytes()), stamp);
+    }
+
+    #[test]
+    fn writes_cover_only_their_own_generation() {
+        let stamp = |generation, version| Stamp { owner: NodeId::from_u64(1), life: generation, version };
+        assert!(stamp(1, 5).covers(&stamp(1, 5)) && !stamp(1, 5).covers(&stamp(1, 6)));
+        assert!(!stamp(2, 5).covers(&stamp(1, 1)), "each generation numbers its writes anew");
     }
 }
