@@ -155,6 +155,7 @@ impl fmt::Display for SetSealingError {
 impl core::error::Error for SetSealingError {}
 
 /// The reason why a node did not change the address that it advertises.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum SetAddrError {
@@ -212,6 +213,7 @@ impl fmt::Display for SetTagsError {
 impl core::error::Error for SetTagsError {}
 
 /// The reason why a node did not take other voters.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum SetVotersError {

@@ -27,7 +27,7 @@ const END_CHECKED_EVERY: Duration = Duration::from_millis(50);
 /// A write returns before a disk or other members have it. [`wait_kept`](Self::wait_kept) waits for the first of these.
 /// To find out who has the write, the node runs a *survey*: it asks each member up
 /// to which version it holds the writes of one member, and asks again until it holds the newest. A node runs one survey
-/// at a time. [`wait_held`](Self::wait_held) and [`wait_stored`](Self::wait_stored) begin and end it for you.
+/// at a time. [`wait_held`](Self::wait_held) and [`wait_stored`](Self::wait_stored) begin and end it.
 impl Handle {
     /// Waits until this node's writes so far would survive its crash, or until `timeout`. Returns whether they would: they
     /// are in its [data folder](crate::net::Builder::data_dir), or at another member. Returns `false` at once if the node
@@ -77,7 +77,7 @@ impl Handle {
 
     /// Like [`Handle::wait_held`], but members without a [data folder](crate::net::Builder::data_dir) do not count. So the
     /// write survives a power cut of all. The share is still one of all
-    /// members that are up, or of the voters. [`Handle::unable_to_store`] returns those that cannot count.
+    /// members that are up, or of the voters.
     ///
     /// # Errors
     /// As [`Handle::wait_held`].
@@ -94,6 +94,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn survey(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
         self.replace_survey(begin_survey(Kind::Held, of))
     }
@@ -103,6 +104,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the node refuses the survey, or the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn survey_stored(&self, of: Option<(NodeId, u32, u64)>) -> Result<(), CommandError> {
         self.replace_survey(begin_survey(Kind::Stored, of))
     }
@@ -111,6 +113,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn unable_to_store(&self) -> Result<Vec<(NodeId, Inability)>, CommandError> {
         reads::unable_to_store(&self.0.state)
     }
@@ -120,6 +123,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn end_survey(&self) -> Result<(), CommandError> {
         self.replace_survey(end_survey)
     }
@@ -128,6 +132,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn surveyed(&self) -> Result<Option<Surveyed>, CommandError> {
         self.with_survey(|| reads::surveyed(&self.0.state))
     }

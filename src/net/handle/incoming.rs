@@ -122,6 +122,7 @@ impl Handle {
     /// Returns the next notice, which is a condition that an operator may have to act on. Waits up to `timeout` for it.
     /// Returns `None` if no notice comes in time. If the node has ended and all notices are read, returns `None` at
     /// once. If several handles read notices, each notice goes to only one of them.
+    #[doc(hidden)]
     #[must_use]
     pub fn next_notice(&self, timeout: Duration) -> Option<Notice> {
         take_within(&self.0.notices, timeout).ok()

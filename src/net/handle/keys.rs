@@ -16,7 +16,7 @@ use crate::node::Input;
 use crate::state::{SharedOp, SharedWrite, Write};
 use crate::types::{NodeId, Refusal, Span};
 
-/// # Replicated state in detail, aggregates, zones and suspicions
+/// # Replicated state in detail, and aggregates
 impl Handle {
     /// Writes a key of the node's own map, of which every member holds a copy. Returns when this node has stored the
     /// write. [`Handle::set_attribute`] is shorter, and also works before the join.
@@ -43,31 +43,51 @@ impl Handle {
     /// When the node refuses the write, for example because it does not get [ready](Handle::wait_ready) in time, or the
     /// event loop does not accept or answer the request.
     pub fn write_shared(&self, write: &SharedWrite<'_>) -> Result<(), CommandError> {
-        self.pass_shared_write(write, None, false)
+        self.write_shared_with(write, None, false)
     }
 
-    /// Writes a shared key that expires. Returns when this node has stored the write. See
-    /// [`Node::write_shared_with_ttl`](crate::Node::write_shared_with_ttl).
+    /// Like [`Handle::write_shared`], but the value may expire, as with
+    /// [`Node::write_shared_with_ttl`](crate::Node::write_shared_with_ttl). With `is_beside`, it does not replace the
+    /// present values of the key; see [`Node::write_shared_beside`](crate::Node::write_shared_beside).
+    ///
+    /// All later views show the write. A write without a wall time gets the present one.
     ///
     /// # Errors
-    /// When the node refuses the write, or the event loop does not accept or answer the request.
-    pub fn write_shared_with_ttl(&self, write: &SharedWrite<'_>, ttl: Span) -> Result<(), CommandError> {
-        self.pass_shared_write(write, Some(ttl), false)
-    }
-
-    /// Adds a value to a shared key without replacing its present values, as a concurrent writer would. See
-    /// [`Node::write_shared_beside`](crate::Node::write_shared_beside).
-    ///
-    /// # Errors
-    /// When the node refuses the write, or the event loop does not accept or answer the request.
-    pub fn write_shared_beside(&self, write: &SharedWrite<'_>, ttl: Option<Span>) -> Result<(), CommandError> {
-        self.pass_shared_write(write, ttl, true)
+    /// As [`Handle::write_shared`].
+    pub fn write_shared_with(
+        &self,
+        write: &SharedWrite<'_>,
+        ttl: Option<Span>,
+        is_beside: bool,
+    ) -> Result<(), CommandError> {
+        self.let_get_ready();
+        let host_ms = crate::net::wall_clock::wall_ms();
+        let wall_ms = if write.wall_ms == 0 { host_ms } else { write.wall_ms };
+        let fill = |job: &mut SharedJob| {
+            write.key.clone_into(&mut job.key);
+            let op = replace_bytes(write.op, |bytes| {
+                bytes.clone_into(&mut job.bytes);
+                &[]
+            });
+            job.write = Some(SharedWrite { key: &[], op, rule: write.rule, class: write.class, wall_ms });
+            (job.ttl, job.is_beside, job.host_ms) = (ttl, is_beside, host_ms);
+            job.views = self.0.viewer.requests_for_write(write.key);
+        };
+        let (done, request) = self.0.state.call_reusing(&self.0.shared_jobs, fill, |job| (job.done, job.request))?;
+        request.map_or_else(|| self.0.viewer.note_change(), |request| self.0.viewer.wait_for(request));
+        match (done, write.op) {
+            (None, SharedOp::Remove(element)) => self
+                .remove_in_steps(&SharedWrite { wall_ms, ..*write }, element)
+                .inspect(|()| self.0.viewer.show_write()),
+            (done, _) => done.unwrap_or(Ok(())).map_err(CommandError::Refused),
+        }
     }
 
     /// Returns the status of the compaction (*folding*) of shared keys. See [`Node::folding`](crate::Node::folding).
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn folding(&self) -> Result<crate::Folding, CommandError> {
         self.0.state.call(|turn| turn.node.folding())
     }
@@ -118,6 +138,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
+    #[doc(hidden)]
     pub fn reset_state(&self) -> Result<(), CommandError> {
         self.0.state.request(|turn| turn.input(Input::ResetState))
     }
@@ -137,6 +158,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn zones(&self) -> Result<Vec<Zone>, CommandError> {
         reads::zones(&self.0.state)
     }
@@ -146,6 +168,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn suspicions(&self) -> Result<Vec<Suspicion>, CommandError> {
         reads::suspicions(&self.0.state)
     }
@@ -165,6 +188,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
+    #[doc(hidden)]
     pub fn contribute(&self, name: &[u8], value: Option<f64>) -> Result<(), CommandError> {
         let name = name.to_vec();
         self.0.state.request(move |turn| turn.input(Input::Contribute { name: &name, value }))
@@ -175,6 +199,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn estimate(&self, name: &[u8]) -> Result<Option<Estimate>, CommandError> {
         let name = name.to_vec();
         self.0.state.call(move |turn| turn.node.estimate(&name))
@@ -221,37 +246,6 @@ impl Handle {
     #[must_use]
     pub fn next_change(&self, timeout: Duration) -> Option<Change> {
         take_within(&self.0.changes, timeout).ok()
-    }
-
-    /// Passes the write of a shared key to the event loop, and lets all later views show it. A write without a wall time gets
-    /// the present one.
-    pub(super) fn pass_shared_write(
-        &self,
-        write: &SharedWrite<'_>,
-        ttl: Option<Span>,
-        is_beside: bool,
-    ) -> Result<(), CommandError> {
-        self.let_get_ready();
-        let host_ms = crate::net::wall_clock::wall_ms();
-        let wall_ms = if write.wall_ms == 0 { host_ms } else { write.wall_ms };
-        let fill = |job: &mut SharedJob| {
-            write.key.clone_into(&mut job.key);
-            let op = replace_bytes(write.op, |bytes| {
-                bytes.clone_into(&mut job.bytes);
-                &[]
-            });
-            job.write = Some(SharedWrite { key: &[], op, rule: write.rule, class: write.class, wall_ms });
-            (job.ttl, job.is_beside, job.host_ms) = (ttl, is_beside, host_ms);
-            job.views = self.0.viewer.requests_for_write(write.key);
-        };
-        let (done, request) = self.0.state.call_reusing(&self.0.shared_jobs, fill, |job| (job.done, job.request))?;
-        request.map_or_else(|| self.0.viewer.note_change(), |request| self.0.viewer.wait_for(request));
-        match (done, write.op) {
-            (None, SharedOp::Remove(element)) => self
-                .remove_in_steps(&SharedWrite { wall_ms, ..*write }, element)
-                .inspect(|()| self.0.viewer.show_write()),
-            (done, _) => done.unwrap_or(Ok(())).map_err(CommandError::Refused),
-        }
     }
 }
 

@@ -31,6 +31,7 @@ impl Handle {
     /// Calls `visit` with every member in the table, this node included, in no particular order. Unlike
     /// [`Handle::members`], this allocates no memory. Each record is consistent in itself, but the records may be from
     /// slightly different moments.
+    #[doc(hidden)]
     pub fn visit_members(&self, visit: impl FnMut(&MemberView<'_>)) {
         self.0.shared.snapshot.visit(visit);
     }
@@ -52,6 +53,7 @@ impl Handle {
     ///
     /// Waits up to 100 ms for the event loop to report the times. If the loop hangs or has ended, returns those that it
     /// reported last.
+    #[doc(hidden)]
     #[must_use]
     pub fn last_heard(&self) -> Vec<(NodeId, Duration)> {
         let shared = &*self.0.shared;
@@ -78,7 +80,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
-    pub fn forget_silent_seeds(&self) -> Result<(), CommandError> {
+    pub(crate) fn forget_silent_seeds(&self) -> Result<(), CommandError> {
         self.0.commands.call(|turn| turn.node.forget_silent_seeds(turn.now))
     }
 
@@ -86,7 +88,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the node is not a member, or the event loop does not accept or answer the request.
-    pub fn forget_seeds(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
+    pub(crate) fn forget_seeds(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
         seeds.chunks(SEEDS_PER_COMMAND).map(<[_]>::to_vec).try_for_each(|some| {
             self.0.commands.request(move |turn| turn.node.forget_seeds(&some).then_some(()).ok_or(Refusal::NotJoined))
         })

@@ -99,6 +99,7 @@ impl Handle {
 
     /// Like [`Handle::next_rumor`], but allocates no memory: the payload takes the memory of `spare`, as with
     /// [`Handle::next_reusing`]. This is the fastest way to read many rumors.
+    #[doc(hidden)]
     #[must_use]
     pub fn next_rumor_reusing(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
         self.let_reread(self.0.rumors().next(timeout, spare))

@@ -34,6 +34,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the node refuses the tags, or the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn set_configured_tags<'a>(
         &self,
         tags: impl IntoIterator<Item = (&'a str, &'a str)>,
@@ -81,6 +82,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the address cannot be used, or the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn set_addr(&self, addr: SocketAddr) -> Result<(), SetAddrError> {
         advertised::check(addr, self.local_addr())?;
         let set = self.0.commands.call(move |turn| {
@@ -109,6 +111,7 @@ impl Handle {
 
     /// Returns the encryption key that the node has switched to by itself, after it missed a key rotation; see
     /// [`Node::adopted_key`](crate::Node::adopted_key).
+    #[doc(hidden)]
     #[must_use]
     pub fn adopted_key(&self) -> Option<KeyId> {
         self.0.shared.vitals.adopted_key()
@@ -116,6 +119,7 @@ impl Handle {
 
     /// Returns the id of the encryption key that the node lacks, if it is locked out of its cluster; see
     /// [`Node::missing_key`](crate::Node::missing_key).
+    #[doc(hidden)]
     #[must_use]
     pub fn missing_key(&self) -> Option<KeyId> {
         self.0.shared.vitals.missing_key()
@@ -123,6 +127,7 @@ impl Handle {
 
     /// Returns how many voters there are, and how many of them the node sees; see
     /// [`Node::seen_voters`](crate::Node::seen_voters). `None` if its parameters declare no voters. Takes no lock.
+    #[doc(hidden)]
     #[must_use]
     pub fn seen_voters(&self) -> Option<SeenVoters> {
         self.0.shared.vitals.voters.load()
@@ -133,6 +138,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the node refuses the voters, or the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn set_voters(&self, voters: Voters) -> Result<(), SetVotersError> {
         let new = voters.clone();
         let set = self.0.commands.call(move |turn| {

@@ -66,6 +66,7 @@ impl Handle {
     /// Returns a histogram of each measured duration: the number of measurements in each range. To see what happened
     /// between two calls, subtract the earlier counts from the later ones. The quantiles that [`Handle::stats`] returns
     /// cannot be subtracted. Waits for the event loop as [`Handle::stats`] does.
+    #[doc(hidden)]
     #[must_use]
     pub fn ranges(&self) -> Vec<Ranges> {
         self.refresh(&self.0.shared.reports.ranges);

@@ -117,7 +117,7 @@ impl Handle {
     /// When the node is not [ready](Handle::wait_ready) or has left, the key or the value is too long, the store is
     /// full, the key is a counter or a set, or the event loop does not answer.
     pub fn set(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), CommandError> {
-        self.change_shared(key.as_ref(), SharedOp::Set(value.as_ref()), Class::Urgent)
+        self.change_shared(key.as_ref(), SharedOp::Set(value.as_ref()))
     }
 
     /// Like [`Handle::set`], but chooses the merge rule of a new key, and may give the value a time to live.
@@ -140,7 +140,7 @@ impl Handle {
         let (key, op) = (key.as_ref(), SharedOp::Set(value.as_ref()));
         check_visible(key).map_err(CommandError::Refused)?;
         let write = SharedWrite { key, op, rule: Some(rule), class: Class::Urgent, wall_ms: 0 };
-        self.pass_shared_write(&write, ttl.map(Into::into), false)
+        self.write_shared_with(&write, ttl.map(Into::into), false)
     }
 
     /// Returns the value of a shared key, from the present [view](Handle::view). Does not wait: until the node is
@@ -155,7 +155,7 @@ impl Handle {
     /// # Errors
     /// When the node has not [joined](Handle::wait_joined) or has left, or the event loop does not answer.
     pub fn unset(&self, key: impl AsRef<[u8]>) -> Result<(), CommandError> {
-        self.change_shared(key.as_ref(), SharedOp::Unset, Class::Urgent)
+        self.change_shared(key.as_ref(), SharedOp::Unset)
     }
 
     /// Adds to a shared counter, which begins at 0. The amount may be negative.
@@ -163,7 +163,7 @@ impl Handle {
     /// # Errors
     /// As [`Handle::set`], and when the key is no counter.
     pub fn add(&self, key: impl AsRef<[u8]>, amount: i64) -> Result<(), CommandError> {
-        self.change_shared(key.as_ref(), SharedOp::Add(amount), Class::Urgent)
+        self.change_shared(key.as_ref(), SharedOp::Add(amount))
     }
 
     /// Inserts an element into a shared set, which begins empty.
@@ -171,7 +171,7 @@ impl Handle {
     /// # Errors
     /// As [`Handle::set`], and when the key is no set.
     pub fn insert(&self, key: impl AsRef<[u8]>, element: impl AsRef<[u8]>) -> Result<(), CommandError> {
-        self.change_shared(key.as_ref(), SharedOp::Insert(element.as_ref()), Class::Urgent)
+        self.change_shared(key.as_ref(), SharedOp::Insert(element.as_ref()))
     }
 
     /// Removes an element from a shared set, if it is there. If another member inserts it concurrently, it stays.
@@ -185,7 +185,7 @@ impl Handle {
         if self.0.state.call(move |turn| turn.node.shared_rule(&name).is_none())? {
             return check_visible(key.as_ref()).map_err(CommandError::Refused);
         }
-        self.change_shared(key.as_ref(), SharedOp::Remove(element.as_ref()), Class::Urgent)
+        self.change_shared(key.as_ref(), SharedOp::Remove(element.as_ref()))
     }
 
     /// Tells all members that this node will leave. Their views show it as
@@ -207,10 +207,10 @@ impl Handle {
         self.0.viewer.write_attributes(&[(DEPARTURE_KEY.as_bytes(), Some(b"0"))])
     }
 
-    fn change_shared(&self, key: &[u8], op: SharedOp<'_>, class: Class) -> Result<(), CommandError> {
+    fn change_shared(&self, key: &[u8], op: SharedOp<'_>) -> Result<(), CommandError> {
         check_visible(key).map_err(CommandError::Refused)?;
-        let write = SharedWrite { key, op, rule: None, class, wall_ms: 0 };
-        match self.pass_shared_write(&write, None, false) {
+        let write = SharedWrite { key, op, rule: None, class: Class::Urgent, wall_ms: 0 };
+        match self.write_shared_with(&write, None, false) {
             Err(CommandError::Refused(Refusal::NoSuchKey)) => Ok(()),
             result => result,
         }

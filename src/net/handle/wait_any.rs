@@ -18,6 +18,7 @@ use crate::net::wakeups::mailbox::Receiver;
 ///
 /// A waiter takes nothing out of the queues, and does not keep the node from ending. So a helper thread can use it to
 /// wake an async runtime or the loop of a user interface, which then calls [`Handle::try_next`].
+#[doc(hidden)]
 pub struct Waiter {
     events: Receiver<Event>,
     notices: Receiver<Notice>,
@@ -26,10 +27,10 @@ pub struct Waiter {
     closed: Latch,
 }
 
-/// # Waiting without reading
 impl Handle {
     /// Returns a [`Waiter`], with which a thread can sleep until [`Handle::try_next`] has something to return. On Unix,
     /// `Handle::readiness` does the same without a thread.
+    #[doc(hidden)]
     #[must_use]
     pub fn waiter(&self) -> Waiter {
         let inner = &*self.0;

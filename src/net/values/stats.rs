@@ -39,6 +39,7 @@ pub struct Member {
 }
 
 /// A zone as the node sees it.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
@@ -158,6 +159,7 @@ pub struct Figure {
 
 /// A histogram of a measured duration since the start: the number of measurements in each range. Monitoring systems can
 /// add up the counts of several nodes, and subtract earlier counts from later ones.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
@@ -183,6 +185,7 @@ impl Ranges {
 }
 
 /// A suspected member, and the members that accuse it.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]

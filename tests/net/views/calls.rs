@@ -141,7 +141,7 @@ fn many_concurrent_values_are_read_and_overwritten() {
     for nth in 0..VALUES {
         let (value, class) = (nth.to_string(), Class::Normal);
         let write = SharedWrite { key: b"k", op: SharedOp::Set(value.as_bytes()), rule: None, class, wall_ms: 0 };
-        a.write_shared_beside(&write, None).expect("room");
+        a.write_shared_with(&write, None, true).expect("room");
     }
     let read = |node: &Handle| {
         let read = node.shared(b"k").expect("it runs")?;

@@ -83,7 +83,7 @@ fn write(node: &Handle, rng: &mut Rng) -> bool {
         3 | 4 => node.write(&Write { ttl: Some(ttl), ..own }),
         5 => node.write(&Write { durable: true, ..own }),
         6 => node.set(&key, &value),
-        7 => node.write_shared_with_ttl(&shared, ttl),
+        7 => node.write_shared_with(&shared, Some(ttl), false),
         8 => node.unset([&*key, "k/hits", "k/who"][rng.below(3) as usize]),
         9 => node.add("k/hits", 1),
         10 => node.insert("k/who", &value),

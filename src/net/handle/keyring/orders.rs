@@ -42,7 +42,7 @@ impl Orders {
 pub(super) fn write_use(handle: &Handle, id: KeyId) -> Result<(), CommandError> {
     // The time makes each value different, so that members follow the same order a second time.
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-    handle.write_shared_with_ttl(&order(USE, &format!("{id} {}", now.as_millis())), USE_TTL)
+    handle.write_shared_with(&order(USE, &format!("{id} {}", now.as_millis())), Some(USE_TTL), false)
 }
 
 /// Orders all members to forget the keys with these fingerprints, which have this id.
