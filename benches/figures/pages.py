@@ -8,7 +8,7 @@ from pathlib import Path
 
 from .programs import Failure
 
-FILES = ["docs/benchmarks.md", "docs/latency.md"]
+FILES = ["docs/benchmarks.md", "docs/tuning.md"]
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""Converts the agent's lines of JSON to results. docs/json.md describes the lines."""
+"""Converts the agent's lines of JSON to results. docs/control.md describes the lines."""
 
 from __future__ import annotations
 

@@ -314,19 +314,19 @@ real_time() {
     local budget=/sys/fs/cgroup/cpu/cpu.rt_runtime_us
     # The cgroup of the test has no time for real-time threads at first.
     if [ -e "$budget" ] && ! echo 100000 >"$budget" || ! chrt --fifo 10 true; then
-        echo "not run: the drop-in of docs/realtime.md: this machine permits no real-time priority"
+        echo "not run: the drop-in of docs/tuning.md: this machine permits no real-time priority"
         return
     fi
     if ! prlimit --rtprio=10 --memlock=unlimited true 2>/dev/null; then
-        echo "not run: the two limits in the drop-in of docs/realtime.md: they need CAP_SYS_RESOURCE. Capabilities replace them"
+        echo "not run: the two limits in the drop-in of docs/tuning.md: they need CAP_SYS_RESOURCE. Capabilities replace them"
         printf '%s\n' '[Service]' PrivateUsers=no {CapabilityBoundingSet,AmbientCapabilities}'=CAP_SYS_NICE CAP_IPC_LOCK' |
             drop_in 1 capabilities
     fi
     configure 1 'profile = "realtime"' 'realtime_priority = 10' 'lock_memory = true'
     check "the unit alone refuses real time" refuses 1 'systemctl restart bruit' failed
     check "the journal names the remedy" warns 1 err 'LimitRTPRIO|LimitMEMLOCK'
-    from_manual realtime LimitRTPRIO | drop_in 1 override
-    check "the agent starts with the drop-in of docs/realtime.md" quietly restart 1
+    from_manual tuning LimitRTPRIO | drop_in 1 override
+    check "the agent starts with the drop-in of docs/tuning.md" quietly restart 1
     check "it has the priority, and locked memory" runs_in_real_time
 }
 

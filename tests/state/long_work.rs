@@ -417,7 +417,7 @@ fn few_calls_pass_over_the_members() {
     const BOUND: u64 = 4_000;
     const MEMBERS: u64 = 10_000;
     for call in histories::zones(&mut histories::Reads, MEMBERS as u32).calls {
-        // `docs/latency.md` lists these.
+        // `docs/tuning.md` lists these.
         let passes = match (call.method, call.phase) {
             ("remove_zone" | "remove_missing", _) => 20 * MEMBERS,
             ("ask", _) => 3 * MEMBERS,

@@ -96,8 +96,7 @@ fn the_index_has_each_page() {
     let (docs, mut pages) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("docs"), Vec::new());
     super::files(&docs, "md", &mut pages);
     let index = fs::read_to_string(docs.join("README.md")).expect("the index");
-    // `cli.md` only points to the pages that have replaced it.
-    let listed: Vec<_> = links(&index).into_iter().chain(["README.md", "cli.md"]).map(|link| docs.join(link)).collect();
+    let listed: Vec<_> = links(&index).into_iter().chain(["README.md"]).map(|link| docs.join(link)).collect();
     pages.retain(|page| !listed.contains(page));
     assert!(pages.is_empty(), "docs/README.md lacks {pages:#?}");
 }

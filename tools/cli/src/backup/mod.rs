@@ -1,4 +1,4 @@
-//! Shared keys as JSON lines, for `bruit export` and `bruit import`. `docs/reference/keys.md` specifies the format.
+//! Shared keys as JSON lines, for `bruit export` and `bruit import`. `docs/keys.md` specifies the format.
 //!
 //! `held` reads the keys of an agent, and `write` turns them into lines. `read` parses a file, and `line` one line of
 //! it. `plan` finds the writes that an import needs, and `room` checks that they fit.
