@@ -1,29 +1,29 @@
 //! Starts a node from few parts, with defaults for everything else.
 
+use core::fmt::Debug;
 use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use core::panic::{RefUnwindSafe, UnwindSafe};
 use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::thread::JoinHandle;
 
 use crate::config::{AdmitRule, Applicant, Config, FastSuspicion, Identity, Limits, Params, Profile, Voters};
 use crate::folder;
 use crate::members::table::encode_tags;
-use crate::net::chosen_params::ChosenParams;
-use crate::net::dscp::Dscp;
 use crate::net::error::{StartError, os};
 use crate::net::event_loop::{Loop, Loops, fresh_boot, spawn};
 use crate::net::handle::Handle;
-use crate::net::host::Host;
-use crate::net::options::Options;
+use crate::net::options::{Dscp, Options};
 use crate::net::scheduling::Scheduling;
-use crate::net::seeds::Resolver;
-use crate::net::seeds::of_builder::{FirstLookup, Lacks, first_seeds};
+use crate::net::seeds::{FirstLookup, Lacks, Resolver, first_seeds};
 use crate::net::system::address::{default_bind, source_towards};
-use crate::net::view::early::Early;
+use crate::net::view::viewer::Early;
+use crate::seal::Sealing;
 use crate::text::NameError;
-use crate::types::Name;
+use crate::types::{ConfigError, Name};
 
 /// Starts a node from a name, an address to listen on, and the addresses of some members. Everything else has a
 /// default. No call undoes the key, the voters or the limits of another one, whatever their order.
@@ -447,6 +447,82 @@ fn reachable(bind: SocketAddr, seeds: &[SocketAddr]) -> Result<SocketAddr, Start
             error: io::Error::new(io::ErrorKind::NetworkUnreachable, error),
         }
     })
+}
+
+/// The parts of the parameters of a node. A later call replaces only the parts that it sets itself.
+#[derive(Clone, Debug, Default)]
+struct ChosenParams {
+    config: Config,
+    limits: Limits,
+    sealing: Option<Sealing>,
+    may_be_unsealed: bool,
+    voters: Option<Voters>,
+    fence_ttl: Option<Duration>,
+    admit: Option<AdmitRule>,
+    fast_suspicion: Option<FastSuspicion>,
+    /// The last whole parameters, for the parts that have no field here.
+    others: Option<Params>,
+}
+
+impl ChosenParams {
+    /// Takes the parts of `params`. Keeps the present keys, voters, fence, rule and limits where `params` has the defaults.
+    fn take(&mut self, params: Params) {
+        self.config = params.config.clone();
+        if params.limits != Limits::default() {
+            self.limits = params.limits.clone();
+        }
+        self.sealing = params.sealing.clone().or(self.sealing.take());
+        self.may_be_unsealed |= params.may_be_unsealed;
+        self.voters = params.voters.clone().or(self.voters.take());
+        self.fence_ttl = params.fence.as_ref().map(|fence| fence.ttl.into()).or(self.fence_ttl);
+        self.admit = params.admit.clone().or(self.admit.take());
+        self.others = Some(params);
+    }
+
+    /// Puts the parts together, and checks that they agree.
+    fn build(&self) -> Result<Params, ConfigError> {
+        let mut params = Params { admit: self.admit.clone(), ..Params::new(&self.config, &self.limits)? };
+        if let Some(Params { zone_links, questions, accepted_cluster, rumors_wait, has_made_key, .. }) =
+            self.others.clone()
+        {
+            params = Params { zone_links, questions, accepted_cluster, rumors_wait, has_made_key, ..params };
+        }
+        params.may_be_unsealed = self.may_be_unsealed;
+        if let Some(sealing) = self.sealing.clone() {
+            params = params.with_sealing(sealing)?;
+        }
+        params = match (self.voters.clone(), self.fence_ttl) {
+            (Some(voters), Some(ttl)) => params.with_fence(voters, ttl)?,
+            (Some(voters), None) => params.with_voters(voters),
+            (None, _) => params,
+        };
+        match self.fast_suspicion.or_else(|| self.others.as_ref()?.fast_suspicion()) {
+            Some(settings) => params.with_fast_suspicion(settings),
+            None => Ok(params),
+        }
+    }
+}
+
+/// A host of a network in memory, on which one node runs at a time.
+pub(crate) trait Host: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
+    /// Returns the address of the host.
+    fn addr(&self) -> SocketAddr;
+
+    /// Returns the key of the nodes that are given no other.
+    #[cfg(feature = "seal")]
+    fn key(&self) -> crate::seal::Key;
+
+    /// Makes the event loop of a node on this host. `seeds` are those that the program has named.
+    fn event_loop(
+        &self,
+        params: Params,
+        identity: &Identity<'_>,
+        seeds: &[SocketAddr],
+        options: &Options,
+    ) -> Result<(Loop, Handle), StartError>;
+
+    /// Takes the thread that runs the event loop, to wait for it at the end.
+    fn adopt(&self, thread: JoinHandle<()>);
 }
 
 #[cfg(test)]

@@ -27,7 +27,6 @@
 // Each part uses only those in the lines below it:
 //
 //   builder      starts a node with defaults
-//   host         what a builder asks of a network in memory
 //   event_loop   drives the nodes
 //   default_key  reads or makes the key of the user;  key_file: reads a file with keys
 //   seeds        resolves the names of seeds
@@ -35,18 +34,15 @@
 //   view         the thread that builds views, and their types
 //   channels     queues and memory that threads share
 //   wakeups      how threads sleep and wake each other;  values: the types that a handle returns
-//   lock_free    seqlock and ring;  system: system calls;  error;  options;  dscp;  wall_clock
+//   lock_free    seqlock and ring;  system: system calls and clocks;  error;  options
 mod builder;
 mod channels;
-mod chosen_params;
 mod data_dir;
 #[cfg(feature = "seal")]
 mod default_key;
-mod dscp;
 mod error;
 mod event_loop;
 mod handle;
-mod host;
 #[cfg(feature = "seal")]
 #[doc(hidden)]
 pub mod key_file;
@@ -62,41 +58,39 @@ mod system;
 mod values;
 pub(crate) mod view;
 mod wakeups;
-mod wall_clock;
 
 pub use builder::Builder;
 pub use channels::storage::Storage;
 #[cfg(feature = "seal")]
 pub use default_key::{DefaultKey, DefaultKeyError};
-pub use dscp::{Dscp, DscpError};
-pub use error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError, StartError};
+pub use error::{CommandError, SetSealingError, SetTagsError, StartError};
+#[doc(hidden)]
+pub use error::{SetAddrError, SetVotersError};
 pub use event_loop::{Loop, Loops, fresh_boot, start, start_with, start_with_data_dir};
 pub use handle::{
     Answers, Asked, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, MemberKeys, Questions,
-    RumorReader, Shutdown, Waiter,
+    RumorReader, Shutdown,
 };
 #[doc(hidden)]
-pub use handle::{KeyOp, KeyWrite, Tap};
-pub use options::{BATCH_MAX, Options};
+pub use handle::{KeyOp, KeyWrite, Tap, Waiter};
+pub use options::{BATCH_MAX, Dscp, DscpError, Options};
 pub use scheduling::Scheduling;
 pub use system::address::{default_bind, reaches, source_towards};
-pub use values::answer::Answer;
-pub use values::delivery::{Delivery, Rumor};
-pub use values::fence::Fence;
-pub use values::keys::{Change, Contributed, Merged, SharedKey, Surveyed, Value};
+pub use values::{
+    Answer, Change, Contributed, Delivery, Fence, Figure, Info, IoMode, Member, Merged, Rumor, SharedKey, Stats,
+    Surveyed, Usage, Value,
+};
 #[doc(hidden)]
-pub use values::setup::Setup;
-pub use values::stats::{Figure, Info, IoMode, Member, Ranges, Stats, Suspicion, Usage, Zone};
+pub use values::{Ranges, Setup, Suspicion, Zone};
 #[doc(hidden)]
 pub use view::DEPARTURE_KEY;
 #[cfg(feature = "serde")]
 pub use view::json::Json;
 pub use view::member::ViewMember;
 pub use view::readers::{KeyChange, Views, Watch};
-pub use view::selection::Selection;
-pub use view::snapshot::{View, ViewId};
 pub use view::value::ViewValue;
+pub use view::{Selection, View, ViewId};
 #[cfg(unix)]
 pub use wakeups::readiness::Readiness;
 #[cfg(feature = "testing")]
-pub(crate) use {channels::shared::Shared, host::Host, socket::transport::MemorySocket, system::Arrived};
+pub(crate) use {builder::Host, channels::shared::Shared, socket::MemorySocket, system::Arrived};

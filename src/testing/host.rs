@@ -6,8 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use super::inbox::Inbox;
-use super::switch::{Activity, Instance, State, Switch, addr_of};
+use super::switch::{Activity, Inbox, Instance, State, Switch, addr_of};
 use crate::config::{Identity, Params};
 use crate::net::{Arrived, Handle, Host, Loop, MemorySocket, Options, Shared, StartError};
 use crate::seal::Key;

@@ -28,8 +28,6 @@
 //! On tokio, pass the builder to `bruit_tokio::start`. `docs/testing.md` has an overview.
 
 mod host;
-mod inbox;
-mod links;
 mod switch;
 
 use core::fmt;
@@ -38,8 +36,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use self::host::HostRef;
-use self::links::PerLink;
-use self::switch::{Activity, Switch, addr_of};
+use self::switch::{Activity, PerLink, Switch, addr_of};
 use crate::config::{Config, Params, Profile};
 use crate::net::Builder;
 

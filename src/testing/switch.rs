@@ -4,15 +4,13 @@
 
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
-use super::inbox::Inbox;
-use super::links::Links;
-use crate::net::Shared;
+use crate::net::{Arrived, Shared};
 use crate::seal::Key;
-use crate::types::{BootId, Phase, Rng};
+use crate::types::{BootId, Instant, Phase, Rng, Span};
 
 /// The address of the first host. The range 198.18.0.0/15 is reserved for tests (RFC 2544), so no real seed is in it.
 const FIRST_IP: u32 = Ipv4Addr::new(198, 18, 0, 1).to_bits();
@@ -46,7 +44,7 @@ pub(super) struct Instance {
 
 impl Instance {
     /// Whether the node was told to end.
-    pub(super) fn is_ending(&self) -> bool {
+    fn is_ending(&self) -> bool {
         self.node.is_stopping() || self.node.departure.is_requested()
     }
 
@@ -192,6 +190,197 @@ impl Switch {
         self.changed.notify_all();
         if node.wait_stopped(ENDS_WITHIN) {
             node.wait_closed(ENDS_WITHIN);
+        }
+    }
+}
+
+/// A property that all links share, except those that have their own.
+#[derive(Debug)]
+pub(super) struct PerLink<T> {
+    all: T,
+    own: BTreeMap<(usize, usize), T>,
+}
+
+impl<T: Copy> PerLink<T> {
+    pub(super) const fn new(all: T) -> Self {
+        Self { all, own: BTreeMap::new() }
+    }
+
+    /// Sets the property of both directions between two hosts.
+    pub(super) fn set_between(&mut self, a: usize, b: usize, value: T) {
+        self.own.extend([((a, b), value), ((b, a), value)]);
+    }
+
+    fn get(&self, from: usize, to: usize) -> T {
+        self.own.get(&(from, to)).copied().unwrap_or(self.all)
+    }
+}
+
+/// The state of all links.
+#[derive(Debug)]
+pub(super) struct Links {
+    /// The pairs of sender and receiver between which nothing arrives.
+    pub cuts: BTreeSet<(usize, usize)>,
+    /// The groups of hosts that are cut off from all others.
+    pub sides: Vec<BTreeSet<usize>>,
+    pub delay: PerLink<Span>,
+    /// The probability that a datagram is lost.
+    pub loss: PerLink<f64>,
+}
+
+impl Links {
+    pub(super) const fn new() -> Self {
+        Self { cuts: BTreeSet::new(), sides: Vec::new(), delay: PerLink::new(Span::ZERO), loss: PerLink::new(0.0) }
+    }
+
+    fn is_cut(&self, from: usize, to: usize) -> bool {
+        self.cuts.contains(&(from, to)) || self.sides.iter().any(|side| side.contains(&from) != side.contains(&to))
+    }
+
+    /// Returns the time that a datagram takes, or `None` if it is lost. `rng` belongs to the sender.
+    fn transit(&self, from: usize, to: usize, rng: &mut Rng) -> Option<Span> {
+        let loss = self.loss.get(from, to);
+        let is_lost = loss > 0.0 && f64::from(rng.next_u32()) < loss * (f64::from(u32::MAX) + 1.0);
+        (!is_lost && !self.is_cut(from, to)).then(|| self.delay.get(from, to))
+    }
+}
+
+/// An inbox has room for one datagram for each this many of its bytes. The kernel has a similar overhead.
+const BYTES_PER_DATAGRAM: usize = 512;
+/// The number of reports of closed ports that may wait. Further ones are lost.
+const CLOSED_PORTS_MAX: usize = 64;
+
+/// A datagram without its payload.
+#[derive(Debug)]
+struct Envelope {
+    from: SocketAddr,
+    arrives_at: Instant,
+    len: usize,
+}
+
+/// The receive buffer of a node.
+#[derive(Debug)]
+pub(super) struct Inbox {
+    /// The datagrams in the order in which they were sent.
+    envelopes: VecDeque<Envelope>,
+    /// Their payloads, in the same order.
+    bytes: VecDeque<u8>,
+    /// The number of datagrams that found no room.
+    drops: u32,
+    closed_ports: VecDeque<SocketAddr>,
+}
+
+impl Inbox {
+    pub(super) fn new(bytes: usize) -> Self {
+        Self {
+            envelopes: VecDeque::with_capacity(bytes / BYTES_PER_DATAGRAM),
+            bytes: VecDeque::with_capacity(bytes),
+            drops: 0,
+            closed_ports: VecDeque::with_capacity(CLOSED_PORTS_MAX),
+        }
+    }
+
+    /// Adds a datagram, or counts it as dropped if there is no room.
+    pub(super) fn push(&mut self, from: SocketAddr, arrives_at: Instant, datagram: &[u8]) {
+        let is_full = self.envelopes.len() == self.envelopes.capacity();
+        if is_full || self.bytes.len() + datagram.len() > self.bytes.capacity() {
+            self.drops = self.drops.saturating_add(1);
+            return;
+        }
+        self.envelopes.push_back(Envelope { from, arrives_at, len: datagram.len() });
+        self.bytes.extend(datagram);
+    }
+
+    /// Moves the first datagram that has arrived by `now` into `buffer`. Bytes that do not fit are cut off.
+    pub(super) fn pop(&mut self, now: Instant, buffer: &mut [u8]) -> Option<Arrived> {
+        let nth = self.envelopes.iter().position(|envelope| envelope.arrives_at <= now)?;
+        let start: usize = self.envelopes.range(..nth).map(|envelope| envelope.len).sum();
+        let Envelope { from, len, .. } = self.envelopes.remove(nth)?;
+        for (to, byte) in buffer.iter_mut().zip(self.bytes.drain(start..start + len)) {
+            *to = byte;
+        }
+        if self.envelopes.is_empty() {
+            // Begin at the front again, so that an idle node touches only the first page of its buffers.
+            self.envelopes.clear();
+            self.bytes.clear();
+        }
+        Some(Arrived { from: Some(from), len: len.min(buffer.len()), segment: None, drops: Some(self.drops) })
+    }
+
+    /// Returns the earliest time of arrival.
+    pub(super) fn next_arrival(&self) -> Option<Instant> {
+        self.envelopes.iter().map(|envelope| envelope.arrives_at).min()
+    }
+
+    /// Adds the report that nobody listens at an address, if there is room.
+    fn push_closed_port(&mut self, addr: SocketAddr) {
+        if self.closed_ports.len() < CLOSED_PORTS_MAX {
+            self.closed_ports.push_back(addr);
+        }
+    }
+
+    pub(super) fn pop_closed_port(&mut self) -> Option<SocketAddr> {
+        self.closed_ports.pop_front()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn losses_follow_the_share_and_the_seed() {
+        let losses = |share, to, seed| {
+            let (mut links, mut rng) = (Links::new(), Rng::from_seed(seed));
+            links.loss.set_between(1, 0, share);
+            (0..10_000).filter(|_| links.transit(0, to, &mut rng).is_none()).collect::<Vec<_>>()
+        };
+        assert_eq!([losses(0.0, 1, 7).len(), losses(1.0, 1, 7).len(), losses(1.0, 2, 7).len()], [0, 10_000, 0]);
+        assert!((2_800..3_200).contains(&losses(0.3, 1, 7).len()));
+        assert_eq!(losses(0.3, 1, 7), losses(0.3, 1, 7));
+        assert_ne!(losses(0.3, 1, 7), losses(0.3, 1, 8));
+    }
+
+    #[test]
+    fn cuts_and_partitions_add_up() {
+        let mut links = Links::new();
+        links.sides.extend([BTreeSet::from([0, 1, 2]), BTreeSet::from([2])]);
+        links.cuts.insert((0, 1));
+        let pairs = (0..5).flat_map(|from| (0..5).map(move |to| (from, to)));
+        let open: Vec<_> = pairs.filter(|(from, to)| from != to && !links.is_cut(*from, *to)).collect();
+        assert_eq!(open, [(1, 0), (3, 4), (4, 3)]);
+    }
+
+    fn from() -> SocketAddr {
+        ([198, 18, 0, 1], 9).into()
+    }
+
+    fn pop(inbox: &mut Inbox, now: u64) -> Option<(Vec<u8>, Option<u32>)> {
+        let mut buffer = [0; 2_000];
+        let arrived = inbox.pop(Instant::from_nanos(now), &mut buffer)?;
+        Some((buffer[..arrived.len].to_vec(), arrived.drops))
+    }
+
+    #[test]
+    fn a_fast_datagram_overtakes_a_slow_one() {
+        let mut inbox = Inbox::new(4_096);
+        for (at, datagram) in [(20, "slow"), (10, "quick"), (10, ""), (20, "last")] {
+            inbox.push(from(), Instant::from_nanos(at), datagram.as_bytes());
+        }
+        assert_eq!(inbox.next_arrival(), Some(Instant::from_nanos(10)));
+        let popped = [9, 10, 10, 19, 20, 20, 20].map(|now| pop(&mut inbox, now).map(|(datagram, _)| datagram));
+        let expected = [None, Some("quick"), Some(""), None, Some("slow"), Some("last"), None];
+        assert_eq!(popped, expected.map(|text| text.map(Vec::from)));
+    }
+
+    #[test]
+    fn a_full_inbox_drops_and_counts() {
+        for (len, kept, why) in [(1_024, 4, "the bytes are used up"), (1, 8, "the envelopes are used up")] {
+            let mut inbox = Inbox::new(4_096);
+            (0..10).for_each(|nth| inbox.push(from(), Instant::ZERO, &vec![nth; len]));
+            let popped: Vec<_> = (0..10).map_while(|_| pop(&mut inbox, 0)).collect();
+            let expected: Vec<_> = (0..kept).map(|nth| (vec![nth; len], Some(10 - u32::from(kept)))).collect();
+            assert_eq!(popped, expected, "{why}");
         }
     }
 }

@@ -15,14 +15,12 @@ const OF_LOOPS: [&str; 7] = [
 ];
 const WAITS: [&str; 7] = ["Mutex", "RwLock", "Condvar", "mpsc", "crossbeam", "spin_loop", "seqlock::read"];
 /// The exceptions: a file, a word, and the reason why no loop waits there.
-const PERMITTED: [(&str, &str, &str); 16] = [
-    ("advertised.rs", "seqlock::read", "only handles read"),
+const PERMITTED: [(&str, &str, &str); 14] = [
     ("atomic.rs", "spin_loop", "it is for seqlock.rs"),
-    ("calls.rs", "Mutex", "the caller locks only after the answer"),
+    ("calls.rs", "Mutex", "the caller locks only after the answer, and only callers lock the lent calls"),
     ("departure.rs", "Mutex", "only handles lock"),
     ("doorbell.rs", "RwLock", "the locks are only tried"),
     ("ending.rs", "Mutex", "only handles lock"),
-    ("lent.rs", "Mutex", "only callers lock"),
     ("mailbox.rs", "Mutex", "a loop locks only when it drops the node, and readers after that"),
     ("member_snapshot.rs", "seqlock::read", "rumor loops call `try_read`"),
     ("on_demand.rs", "seqlock::read", "only handles read"),
@@ -31,7 +29,7 @@ const PERMITTED: [(&str, &str, &str); 16] = [
     ("seqlock.rs", "spin_loop", "only `read` spins"),
     ("shared.rs", "Mutex", "only handles lock"),
     ("storage.rs", "Mutex", "only handles and the writer thread lock"),
-    ("tests.rs", "mpsc", "it is no part of the library"),
+    ("vitals.rs", "seqlock::read", "only handles read"),
 ];
 
 #[test]

@@ -14,8 +14,7 @@ use crate::net::lock_free::payloads::Payloads;
 use crate::net::lock_free::queue::Queue;
 use crate::net::lock_free::ring::{Cursor, Ring};
 use crate::net::lock_free::{atomic, seqlock};
-use crate::net::wakeups::doorbell::{Doorbell, Source, sleep_until};
-use crate::net::wakeups::latch::Latch;
+use crate::net::wakeups::doorbell::{Doorbell, Source, sleep_until, Latch};
 use crate::net::wakeups::loop_waker::{LoopWaker, WakeFlag, WakeHandle};
 use crate::net::wakeups::mailbox::{Mailbox, NoItem, from_loop, sleep_for_item};
 use crate::net::{Handle, deliveries};
@@ -191,12 +190,12 @@ fn queue_wakes_the_loop_for_an_item_behind_a_slow_sender() {
     senders.into_iter().for_each(|sender| sender.join().unwrap());
 }
 
-fn deliver(writer: &mut deliveries::writer::Deliveries, rumor: u64) {
+fn deliver(writer: &mut deliveries::queue::Deliveries, rumor: u64) {
     assert_eq!(writer.rumor(&rumor, Some(&[])), 0, "nothing is lost");
     writer.wake_readers();
 }
 
-fn next(reader: &deliveries::reader::Reader) -> Option<u64> {
+fn next(reader: &deliveries::queue::Reader) -> Option<u64> {
     reader.next(Duration::MAX, &mut Vec::new())
 }
 

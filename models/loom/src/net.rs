@@ -16,7 +16,6 @@ pub(crate) mod lock_free {
     pub(crate) mod queue;
     pub(crate) mod ring;
     pub(crate) mod seqlock;
-    pub(crate) mod words;
 
     pub(crate) use crate::stand_ins::atomic;
 }
@@ -24,7 +23,6 @@ pub(crate) mod lock_free {
 #[path = "../../../src/net/wakeups"]
 pub(crate) mod wakeups {
     pub(crate) mod doorbell;
-    pub(crate) mod latch;
     pub(crate) mod loop_waker;
     pub(crate) mod mailbox;
     pub(crate) mod readiness;
@@ -40,24 +38,20 @@ pub(crate) mod wakeups {
 }
 
 pub(crate) mod values {
-    pub(crate) mod delivery {
-        pub(crate) type Delivery = u64;
-    }
+    pub(crate) type Delivery = u64;
 }
 
 #[path = "../../../src/net/channels/deliveries"]
 pub(crate) mod deliveries {
-    mod queue;
-    pub(crate) mod reader;
-    pub(crate) mod writer;
+    pub(crate) mod queue;
 
     use std::sync::Arc;
 
     use super::wakeups::doorbell::Doorbell;
 
-    pub(crate) fn new(capacity: usize) -> (writer::Deliveries, reader::Reader) {
+    pub(crate) fn new(capacity: usize) -> (queue::Deliveries, queue::Reader) {
         let (queue, doorbell) = (Arc::new(queue::Queue::new(capacity, 0)), Arc::new(Doorbell::default()));
-        (writer::Deliveries::new(Arc::clone(&queue), doorbell.clone()), reader::Reader::new([queue].into(), doorbell))
+        (queue::Deliveries::new(Arc::clone(&queue), doorbell.clone()), queue::Reader::new([queue].into(), doorbell))
     }
 
     /// A record has only the number of a rumor. No model loses a delivery, so none writes a marker.

@@ -24,7 +24,7 @@ use crate::members::MemberView;
 use crate::members::table::MemberEntry;
 use crate::net::lock_free::atomic::zeroed_words;
 use crate::net::lock_free::seqlock;
-use crate::net::values::stats::Member;
+use crate::net::values::Member;
 use crate::types::{BootId, Incarnation, NAME_MAX, Name, NodeId, Span};
 use crate::wire::State;
 

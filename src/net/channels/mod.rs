@@ -11,24 +11,17 @@
 //! `shared` holds the shared memory of one node together, `lent` frees the memory of requests outside of the loop, and
 //! `ending` tracks the nodes of the process that are stopping.
 
-pub(crate) mod advertised;
 pub(crate) mod calls;
-pub(crate) mod copies;
-pub(crate) mod counter_lead;
 pub(crate) mod deliveries;
 pub(crate) mod departure;
 pub(crate) mod ending;
-pub(crate) mod kept_writes;
-pub(crate) mod lent;
+pub(crate) mod events;
 pub(crate) mod loop_group;
-pub(crate) mod lossy;
 pub(crate) mod member_snapshot;
 pub(crate) mod publications;
 pub(crate) mod questions;
 pub(crate) mod reports;
 pub(crate) mod shared;
 pub(crate) mod storage;
-pub(crate) mod tap;
-pub(crate) mod view_batch;
 pub(crate) mod view_feed;
 pub(crate) mod vitals;

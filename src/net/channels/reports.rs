@@ -10,7 +10,7 @@ use crate::measure;
 use crate::measure::{BOUNDS, Counters, Histogram, NodeHistograms, Refused, Summary};
 use crate::net::lock_free::on_demand::OnDemand;
 use crate::net::system::counters::IoCounters;
-use crate::net::values::stats::{Figure, Ranges, Stats, Usage};
+use crate::net::values::{Figure, Ranges, Stats, Usage};
 use crate::node::Node;
 use crate::seal::SealDrops;
 use crate::types::{DropReason, Instant, NodeId};

@@ -1,15 +1,23 @@
-//! Single values about a node, such as its phase, that handles read without the help of the event loop.
+//! Single values about a node, such as its phase and its address. The event loop stores them, and handles read them
+//! without a lock and without its help.
 
+use core::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
+use core::time::Duration;
 
 use crate::config::SeenVoters;
 use crate::events::Stranded;
+use crate::net::error::SetAddrError;
+use crate::net::lock_free::seqlock;
 use crate::net::system::Calls;
-use crate::net::values::stats::IoMode;
+use crate::net::system::address::reaches;
+use crate::net::values::IoMode;
+use crate::net::wakeups::doorbell::{Doorbell, Source, sleep_until};
 use crate::node::Node;
 use crate::seal::KeyId;
 use crate::types::{Instant, Phase};
+use crate::wire::usable;
 
 /// The values that the event loop stores at the end of each round, so that handles can read them even while the loop
 /// hangs. Each value is consistent in itself, but two values that are read together may be from different rounds.
@@ -157,5 +165,133 @@ impl VoterCount {
         let word = self.0.load(Relaxed);
         let [declared, up, known] = [2, 1, 0].map(|nth| (word >> (nth * BITS)) as u32 & COUNT_MAX);
         (word != 0).then_some(SeenVoters { declared, up, known })
+    }
+}
+
+/// The number of 64-bit words that an address takes: two for the IP address, and one for the port, the IPv4 flag and
+/// the scope.
+const WORDS: usize = 3;
+const IS_V4: u64 = 1 << 16;
+
+/// The address that this node advertises to other nodes at present.
+#[derive(Debug)]
+pub(crate) struct Advertised {
+    version: AtomicU64,
+    words: [AtomicU64; WORDS],
+}
+
+impl Advertised {
+    pub(crate) fn new(addr: SocketAddr) -> Self {
+        let advertised = Self { version: AtomicU64::new(0), words: Default::default() };
+        advertised.set(addr);
+        advertised
+    }
+
+    /// Sets the address. Only the event loop may call this: there must be one writer.
+    pub(crate) fn set(&self, addr: SocketAddr) {
+        let (ip, scope) = match addr {
+            SocketAddr::V4(v4) => (v4.ip().to_ipv6_mapped(), 0),
+            SocketAddr::V6(v6) => (*v6.ip(), v6.scope_id()),
+        };
+        let ip = u128::from(ip);
+        let rest = u64::from(addr.port()) | if addr.is_ipv4() { IS_V4 } else { 0 } | u64::from(scope) << 32;
+        seqlock::begin(&self.version);
+        seqlock::store(&self.words, &[(ip >> 64) as u64, ip as u64, rest]);
+        seqlock::end(&self.version);
+    }
+
+    pub(crate) fn get(&self) -> SocketAddr {
+        let mut words = [0; WORDS];
+        seqlock::read(&self.version, || seqlock::load(&self.words, &mut words));
+        let [high, low, rest] = words;
+        let (ip, port) = (Ipv6Addr::from(u128::from(high) << 64 | u128::from(low)), rest as u16);
+        match ip.to_ipv4_mapped() {
+            Some(v4) if rest & IS_V4 != 0 => SocketAddr::new(IpAddr::V4(v4), port),
+            Some(_) | None => SocketAddrV6::new(ip, port, 0, (rest >> 32) as u32).into(),
+        }
+    }
+}
+
+/// Checks whether other nodes can send to `addr`, and whether these datagrams can arrive at a socket that is bound to
+/// `bind`.
+pub(crate) fn check(addr: SocketAddr, bind: SocketAddr) -> Result<(), SetAddrError> {
+    usable(addr).ok_or(SetAddrError::Unusable(addr))?;
+    if reaches(bind, addr) { Ok(()) } else { Err(SetAddrError::FamiliesDiffer { bind, advertised: addr }) }
+}
+
+/// The last value of [`Node::kept_writes`](crate::Node::kept_writes).
+#[derive(Debug, Default)]
+pub(crate) struct KeptWrites {
+    number: AtomicU64,
+    doorbell: Doorbell,
+}
+
+impl KeptWrites {
+    /// Publishes the number. Only the event loop calls this.
+    pub(crate) fn publish(&self, number: u64) {
+        if self.number.load(Relaxed) != number {
+            self.number.store(number, Release);
+            self.doorbell.notify_all();
+        }
+    }
+
+    /// Waits until the number has reached `wanted`, but not longer than `timeout`. Returns whether it has.
+    pub(crate) fn wait(&self, wanted: u64, timeout: Duration) -> bool {
+        sleep_until([self], timeout, || (self.number.load(Acquire) >= wanted).then_some(())).is_some()
+    }
+}
+
+impl Source for KeptWrites {
+    fn doorbell(&self) -> &Doorbell {
+        &self.doorbell
+    }
+
+    /// Each change wakes all threads, so none has to pass a notification on.
+    fn is_ready(&self) -> bool {
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(text: &str) -> SocketAddr {
+        text.parse().expect("an address")
+    }
+
+    #[test]
+    fn get_returns_the_latest_address() {
+        let advertised = Advertised::new(at("10.0.0.1:4100"));
+        for text in ["10.0.0.2:1", "[2001:db8::7]:65535", "[fe80::1%3]:9", "[::ffff:10.0.0.3]:2", "10.0.0.1:4100"] {
+            advertised.set(at(text));
+            assert_eq!(advertised.get(), at(text));
+        }
+    }
+
+    #[test]
+    fn unusable_addresses_are_refused() {
+        let (v4, v6, mapped) = (at("0.0.0.0:4100"), at("[::]:4100"), at("[::ffff:10.0.0.1]:4100"));
+        for (addr, bind, refused) in [
+            ("10.0.0.1:4100", v4, None),
+            ("10.0.0.1:4100", v6, None),
+            ("[2001:db8::7]:4100", v6, None),
+            ("[::ffff:10.0.0.1]:4100", v4, None),
+            ("10.0.0.1:4100", mapped, None),
+            (
+                "[2001:db8::7]:4100",
+                mapped,
+                Some(SetAddrError::FamiliesDiffer { bind: mapped, advertised: at("[2001:db8::7]:4100") }),
+            ),
+            ("0.0.0.0:4100", v4, Some(SetAddrError::Unusable(v4))),
+            ("10.0.0.1:0", v4, Some(SetAddrError::Unusable(at("10.0.0.1:0")))),
+            (
+                "[2001:db8::7]:4100",
+                v4,
+                Some(SetAddrError::FamiliesDiffer { bind: v4, advertised: at("[2001:db8::7]:4100") }),
+            ),
+        ] {
+            assert_eq!(check(at(addr), bind).err(), refused, "{addr} at {bind}");
+        }
     }
 }

@@ -4,15 +4,12 @@
 use core::sync::atomic::Ordering::Release;
 use std::sync::Arc;
 
-use super::pace::Pace;
-use super::wall_ms;
-use super::watchdog::{Finding, Watchdog};
-use super::writer::{Finished, Job};
+use super::{Finished, Job, wall_ms};
 use crate::net::channels::storage::StorageStatus;
 use crate::net::lock_free::queue::Outlet;
 use crate::net::wakeups::mailbox::Sender;
 use crate::node::{Node, SnapshotPart};
-use crate::types::Instant;
+use crate::types::{Instant, Span};
 
 /// The highest number of bytes that one step copies. They are some hundred entries.
 const STEP_LEN: usize = 32 << 10;
@@ -137,5 +134,157 @@ impl SnapshotSender {
     /// Passes a node that has ended to the thread, which writes its last snapshot.
     pub(crate) fn finish(self, node: Node) {
         self.ended_node.put(node);
+    }
+}
+
+/// The maximum number of buffers in flight, except in a sprint. The other buffers stay untouched, and so take no
+/// physical memory.
+pub(super) const IN_FLIGHT_MAX: usize = 4;
+/// The steps of a round are multiplied by this when the snapshot falls behind, and whenever it has grown by as much
+/// again as until then.
+const SPEED_UP: u32 = 4;
+
+/// The progress of the present snapshot.
+///
+/// Decides how much of a snapshot a round of the event loop copies.
+///
+/// Usually a round takes one step, and only a few buffers wait for the disk. If the keys change faster than that, the
+/// snapshot is *behind*. The loop then waits until all buffers are free, and *sprints*: it copies in each round without
+/// waiting for the disk, and takes more steps. Their number rises until it outruns the changes of one round. These are
+/// bounded, so the steps are too, whatever the size of the store.
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    /// The number of bytes that were copied, including those of beginnings that were discarded.
+    copied: u64,
+    /// The value of `copied` when the snapshot fell behind.
+    behind_at: Option<u64>,
+    is_sprinting: bool,
+}
+
+impl Pace {
+    /// Whether the loop may begin another buffer, while the thread has `in_flight` jobs and `free` buffers are left.
+    const fn may_begin_buffer(&self, in_flight: usize, free: usize) -> bool {
+        match self.behind_at {
+            None => in_flight < IN_FLIGHT_MAX,
+            Some(_) => in_flight == 0 || self.is_sprinting && free > 0,
+        }
+    }
+
+    /// Notes that the loop has begun a buffer, after which `free` ones are left.
+    const fn note_buffer(&mut self, free: usize) {
+        self.is_sprinting = self.behind_at.is_some() && free > 0;
+    }
+
+    /// Notes a step that has copied `len` bytes.
+    fn note_step(&mut self, len: usize, is_behind: bool) {
+        self.copied += len as u64;
+        if is_behind {
+            self.behind_at.get_or_insert(self.copied.max(1));
+        }
+    }
+
+    /// Returns the number of steps for a round.
+    fn steps(&self) -> u32 {
+        self.behind_at.map_or(1, |at| SPEED_UP.saturating_pow((self.copied / at).min(u32::MAX.into()) as u32))
+    }
+}
+
+/// The time between two looks at the writer thread.
+const LOOK_EVERY: Span = Span::secs(2);
+/// The disk hangs if the thread has been busy at this many looks in a row, and has finished nothing. Looks are counted
+/// in place of the time, so that a pause of the whole process is no finding.
+const BUSY_LOOKS: u32 = 5;
+
+/// The result of a look.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Finding {
+    /// The thread is idle, and can check the folder.
+    Idle,
+    /// The disk has begun to count as hanging.
+    Hangs,
+}
+
+/// Looks at the writer thread at regular intervals.
+///
+/// Decides when the data folder is checked, and when its disk counts as hanging.
+#[derive(Debug)]
+pub(super) struct Watchdog {
+    due: Instant,
+    busy_looks: u32,
+}
+
+impl Watchdog {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { due: now + LOOK_EVERY, busy_looks: 0 }
+    }
+
+    /// Returns the time of the next look.
+    const fn due(&self) -> Instant {
+        self.due
+    }
+
+    /// Notes that the thread has finished a job.
+    const fn note_progress(&mut self) {
+        self.busy_looks = 0;
+    }
+
+    /// Takes a look, if one is due.
+    fn look(&mut self, now: Instant, is_busy: bool) -> Option<Finding> {
+        if now < self.due {
+            return None;
+        }
+        self.due = now + LOOK_EVERY;
+        if !is_busy {
+            return Some(Finding::Idle);
+        }
+        self.busy_looks = self.busy_looks.saturating_add(1);
+        (self.busy_looks == BUSY_LOOKS).then_some(Finding::Hangs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_rise_only_while_the_snapshot_stays_behind() {
+        let mut pace = Pace::default();
+        let steps = [(900, false), (100, true), (999, true), (1, true), (1_000, true)].map(|(len, is_behind)| {
+            pace.note_step(len, is_behind);
+            pace.steps()
+        });
+        assert_eq!(steps, [1, 4, 4, 16, 64]);
+    }
+
+    #[test]
+    fn a_sprint_begins_with_all_buffers_and_ends_with_the_last() {
+        let mut pace = Pace::default();
+        assert!(pace.may_begin_buffer(IN_FLIGHT_MAX - 1, 9) && !pace.may_begin_buffer(IN_FLIGHT_MAX, 9));
+        pace.note_step(1, true);
+        assert!(!pace.may_begin_buffer(1, 9) && pace.may_begin_buffer(0, 10));
+        pace.note_buffer(9);
+        assert!(pace.may_begin_buffer(9, 1));
+        pace.note_buffer(0);
+        assert!(!pace.may_begin_buffer(1, 9));
+    }
+
+    /// Returns the seconds at which a busy thread is found to hang.
+    fn hangs_at(looks: impl Iterator<Item = u64>, progress: &[u64]) -> Vec<u64> {
+        let mut watchdog = Watchdog::new(Instant::ZERO);
+        let hangs = |second: &u64| {
+            if progress.contains(second) {
+                watchdog.note_progress();
+            }
+            watchdog.look(Instant::ZERO + Span::secs(*second), true) == Some(Finding::Hangs)
+        };
+        looks.filter(hangs).collect()
+    }
+
+    #[test]
+    fn only_a_thread_without_progress_hangs() {
+        assert_eq!(hangs_at(0..60, &[]), [10], "one finding for one hang");
+        assert_eq!(hangs_at(0..60, &[31]), [10, 40], "a second hang");
+        assert!(hangs_at(0..30, &[7, 15, 23]).is_empty(), "a slow disk");
+        assert!(hangs_at((0..3).chain(600..604), &[]).is_empty(), "a pause of the process");
     }
 }

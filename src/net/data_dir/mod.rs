@@ -1,41 +1,36 @@
-//! Gives a node a data folder: restores the node from it, and starts a thread that writes its snapshots there.
+//! Gives a node a data folder: restores the node from it, and starts a thread that writes its snapshots there. When the
+//! node ends, the thread gets it, and writes the last one.
 //!
 //! ```text
-//!  event loop (loop_side.rs)  -- full buffers -->  thread (writer.rs)  -->  crate::folder  -->  disk.rs
+//!  event loop (loop_side.rs)  -- full buffers -->  thread (Writer)  -->  crate::folder  -->  disk.rs
 //!                             <-- buffers and results --
 //! ```
-//! `pace.rs` decides how much a round copies. While the thread is idle, `watchdog.rs` lets it check the folder.
-//! It also notices if the thread hangs.
 
 mod disk;
-mod files;
 mod loop_side;
-mod pace;
-mod watchdog;
-mod writer;
-
-pub(crate) use loop_side::SnapshotSender;
 
 use core::fmt;
+use core::sync::atomic::Ordering::Release;
 use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 use std::{io, thread};
 
 use self::disk::RealDisk;
-use self::pace::{IN_FLIGHT_MAX, Pace};
-use self::watchdog::Watchdog;
-use self::writer::{Closing, Writer};
-use crate::folder::{Folder, FolderError};
+use crate::folder::{FILES, Folder, FolderError};
 use crate::net::channels::shared::Shared;
 use crate::net::channels::storage::{Storage, StorageStatus};
 use crate::net::error::{StartError, os};
-use crate::net::lock_free::queue::to_loop;
-use crate::net::wakeups::mailbox::from_loop;
-use crate::net::wall_clock::wall_ms;
-use crate::node::Node;
+use crate::net::lock_free::queue::{Queue, to_loop};
+use crate::net::system::clock::wall_ms;
+use crate::net::system::folders::survive_file_size_limit;
+use crate::net::wakeups::mailbox::{Receiver, from_loop};
+use crate::node::{Node, SnapshotPart};
+use loop_side::{IN_FLIGHT_MAX, Pace, Watchdog};
+
+pub(crate) use loop_side::SnapshotSender;
 
 /// The length of a buffer in bytes.
 const BUFFER_LEN: usize = 128 << 10;
@@ -135,5 +130,102 @@ fn restored_storage(dir: PathBuf, node: &Node) -> Storage {
         last_error: None,
         is_current: false,
         restored_keys: restored.restored_keys,
+    }
+}
+
+/// Work for the thread that writes to disk.
+#[derive(Debug)]
+struct Job {
+    /// The number of failed snapshots when the job was made. Results for an earlier number are outdated.
+    attempt: u64,
+    /// A part of a snapshot with its buffer, or `None` for a check of the folder.
+    part: Option<(SnapshotPart, Box<[u8]>)>,
+}
+
+/// A completed job, with the error code of the system if it has failed.
+type Finished = (Job, Result<(), Option<i32>>);
+
+/// The state of the thread that writes snapshots to disk.
+struct Writer {
+    folder: Folder<RealDisk>,
+    jobs: Receiver<Job>,
+    finished: Arc<Queue<Finished>>,
+    /// Receives the node when it ends, just before `jobs` ends.
+    ended_node: Receiver<Node>,
+    shared: Arc<Shared>,
+    /// This must stay after `folder`: fields are dropped in order, and the lock must be free before the end is reported.
+    status: Closing,
+    /// The number of bytes of the present snapshot and its additions that were written.
+    len: u64,
+}
+
+/// Reports that the folder is closed when it is dropped.
+struct Closing(pub Arc<StorageStatus>);
+
+impl Drop for Closing {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+impl Writer {
+    fn run(mut self) {
+        survive_file_size_limit();
+        let mut failed_attempt = None;
+        while let Ok(job) = self.jobs.sleep_for(Duration::MAX) {
+            let written = if failed_attempt == Some(job.attempt) {
+                Err(None)
+            } else if let Some((part, buffer)) = &job.part {
+                self.write(*part, buffer).map_err(|error| error.raw_os_error())
+            } else {
+                self.check().map_err(|error| error.raw_os_error())
+            };
+            if written.is_err() {
+                failed_attempt = Some(job.attempt);
+            }
+            // The queue has room for all buffers, so this fails only if the node has ended.
+            let _ = self.finished.push(|_| (job, written));
+            self.shared.wake();
+        }
+        if let Ok(mut node) = self.ended_node.try_take() {
+            // Both files get the last snapshot, so that damage to one of them loses nothing.
+            let is_stored = FILES.iter().all(|_| self.write_last(&mut node));
+            self.status.0.is_hanging.store(false, Release);
+            self.status.0.set_current(is_stored);
+        }
+    }
+
+    /// Writes a snapshot of a node that has ended. Returns whether it is stored.
+    fn write_last(&mut self, node: &mut Node) -> bool {
+        let (mut buffer, now, wall_ms) = (vec![0; BUFFER_LEN], self.shared.now(), wall_ms());
+        node.request_last_snapshot();
+        while let Some(part) = node.poll_snapshot(now, wall_ms, &mut buffer) {
+            let is_written = self.write(part, &buffer).is_ok();
+            if !is_written || part.is_last {
+                return is_written;
+            }
+        }
+        false
+    }
+
+    /// Writes a part, and publishes the result for the handles.
+    fn write(&mut self, part: SnapshotPart, bytes: &[u8]) -> io::Result<()> {
+        self.len = if part.is_first { 0 } else { self.len } + part.len as u64;
+        let written = self.folder.write(part, bytes);
+        let mut storage = self.status.0.storage();
+        match &written {
+            Ok(()) if part.is_last => {
+                (storage.stored, storage.stored_at) = (storage.stored + 1, Some(SystemTime::now()));
+                (storage.bytes, storage.is_failing) = (self.len, false);
+            }
+            Ok(()) => {}
+            Err(error) => storage.note_failure(error),
+        }
+        written
+    }
+
+    /// Checks the folder, and publishes a failure for the handles.
+    fn check(&mut self) -> io::Result<()> {
+        self.folder.disk_mut().check().inspect_err(|error| self.status.0.storage().note_failure(error))
     }
 }

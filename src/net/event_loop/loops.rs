@@ -12,10 +12,9 @@ use super::endpoint::rumor_loops::GroupedLoop;
 use crate::config::{Identity, Params};
 use crate::net::channels::deliveries;
 use crate::net::channels::loop_group::LoopGroup;
-use crate::net::dscp::Dscp;
 use crate::net::error::StartError;
 use crate::net::handle::Handle;
-use crate::net::options::Options;
+use crate::net::options::{Dscp, Options};
 use crate::net::scheduling::Scheduling;
 use crate::types::{ConfigError, LOOPS_MAX, in_range};
 

@@ -8,8 +8,6 @@
 mod endpoint;
 mod long_rounds;
 mod loops;
-#[cfg(test)]
-mod tests;
 #[cfg_attr(not(feature = "tracing"), path = "no_traces.rs")]
 mod traces;
 
@@ -32,9 +30,8 @@ use crate::net::channels::storage::LAST_SNAPSHOT_WITHIN;
 use crate::net::error::{StartError, os};
 use crate::net::handle::Handle;
 use crate::net::options::Options;
-use crate::net::socket::BoundSocket;
 use crate::net::socket::buffers::Buffers;
-use crate::net::socket::transport::MemorySocket;
+use crate::net::socket::{BoundSocket, MemorySocket};
 use crate::net::system;
 use crate::net::system::clock::Clock;
 use crate::net::system::counters::IoCounters;
@@ -231,7 +228,7 @@ impl Loop {
     }
 
     /// Adds a node whose socket is bound already.
-    pub(crate) fn add_at(
+    fn add_at(
         &mut self,
         port: BoundSocket,
         params: Params,
@@ -495,7 +492,7 @@ impl Loop {
 
 impl Loop {
     /// Sets the processor core on which the event loop runs; `None` for any.
-    pub(crate) const fn set_core(&mut self, core: Option<usize>) {
+    const fn set_core(&mut self, core: Option<usize>) {
         self.core = core;
     }
 
@@ -526,5 +523,55 @@ impl Loop {
         let io = &self.endpoints[slot].as_ref().expect("the node runs").io;
         let nth = IoCounters::NAMES.iter().position(|name| *name == counter).expect("the name of a counter");
         io.values()[nth]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicU32;
+    use std::sync::atomic::Ordering::SeqCst;
+
+    use super::Loop;
+    use crate::config::{Config, Identity, Limits, Params, Profile};
+    use crate::net::channels::calls::ROOM;
+    use crate::net::error::CommandError;
+    use crate::net::handle::Handle;
+    use crate::net::options::Options;
+    use crate::types::{BootId, Name};
+
+    fn unstarted() -> (Loop, Handle) {
+        let (name, bind) = (Name::new("a").expect("short"), ([127, 0, 0, 1], 0).into());
+        let identity = Identity { name, cluster: "calls", addr: bind, boot: BootId::from_u64(1), zone: "", tags: &[] };
+        let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(4)).expect("consistent").unsealed();
+        Loop::new(params, &identity, &[], &Options { bind, ..Options::default() }).expect("a free port")
+    }
+
+    #[test]
+    fn an_abandoned_call_runs_and_a_later_caller_frees_it() {
+        let (mut event_loop, handle) = unstarted();
+        let runs = Arc::new(AtomicU32::new(0));
+        let captured = Arc::clone(&runs);
+        assert_eq!(handle.0.state.call(move |_| captured.fetch_add(1, SeqCst)), Err(CommandError::NoAnswer));
+        let now = event_loop.begin();
+        event_loop.step(now).expect("the selector works");
+        assert_eq!(
+            (runs.load(SeqCst), Arc::strong_count(&runs)),
+            (1, 2),
+            "the loop has run the call, and not freed it"
+        );
+        drop(event_loop);
+        assert_eq!(handle.0.state.call(|_| ()), Err(CommandError::Stopped));
+        assert_eq!(Arc::strong_count(&runs), 1);
+    }
+
+    #[test]
+    fn a_long_result_is_read_again_with_more_room() {
+        let (event_loop, handle) = unstarted();
+        let running = std::thread::spawn(move || event_loop.run());
+        let ((), numbers) = handle.0.state.copy(|_, numbers| numbers.extend(0..ROOM)).expect("the loop runs");
+        assert!(numbers.into_vec().into_iter().eq(0..ROOM));
+        handle.stop();
+        running.join().expect("no panic").expect("the selector works");
     }
 }

@@ -9,8 +9,7 @@ use crate::events::StateRef;
 use crate::net::channels::calls::{AnyJob, Turn};
 use crate::net::channels::view_feed::Requests;
 use crate::net::error::CommandError;
-use crate::net::values::keys::{Change, SharedKey, Value};
-use crate::net::values::stats::{Suspicion, Zone};
+use crate::net::values::{Change, SharedKey, Suspicion, Value, Zone};
 use crate::net::wakeups::reader_backoff::take_within;
 use crate::node::Input;
 use crate::state::{SharedOp, SharedWrite, Write};
@@ -27,7 +26,7 @@ impl Handle {
     pub fn write(&self, write: &Write<'_>) -> Result<(), CommandError> {
         let Write { key, value, class, durable, ttl } = *write;
         let (key, value) = (key.to_vec(), value.map(<[u8]>::to_vec));
-        let wall_ms = crate::net::wall_clock::wall_ms();
+        let wall_ms = crate::net::system::clock::wall_ms();
         self.0.viewer.write_by(write.key, || {
             self.0.state.request(move |turn| {
                 turn.node.set_wall_clock(wall_ms);
@@ -61,7 +60,7 @@ impl Handle {
         is_beside: bool,
     ) -> Result<(), CommandError> {
         self.let_get_ready();
-        let host_ms = crate::net::wall_clock::wall_ms();
+        let host_ms = crate::net::system::clock::wall_ms();
         let wall_ms = if write.wall_ms == 0 { host_ms } else { write.wall_ms };
         let fill = |job: &mut SharedJob| {
             write.key.clone_into(&mut job.key);

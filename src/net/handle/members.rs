@@ -7,9 +7,8 @@ use super::Handle;
 use crate::members::MemberView;
 use crate::net::channels::member_snapshot;
 use crate::net::error::CommandError;
-use crate::net::values::stats::Member;
-use crate::node::Input;
-use crate::node::Removal;
+use crate::net::values::Member;
+use crate::node::{Input, Removal};
 use crate::types::{NodeId, Refusal};
 
 /// The highest number of seeds that one command carries. A longer list takes several commands.

@@ -15,17 +15,12 @@ mod members;
 mod settings;
 
 mod keyring;
-mod stats;
+mod monitoring;
 
 mod keys;
-mod large_reads;
 mod reads;
-mod rumor_reader;
 mod shared_reads;
 mod shared_writes;
-mod survey_turns;
-mod tap;
-mod wait_any;
 
 use core::fmt;
 use core::net::SocketAddr;
@@ -40,23 +35,21 @@ use crate::net::channels::publications::Publisher;
 use crate::net::channels::questions::HandleEnds;
 use crate::net::channels::shared::Shared;
 use crate::net::error::CommandError;
-use crate::net::values::fence::Fence;
-use crate::net::values::keys::Change;
+use crate::net::values::{Change, Fence};
 use crate::net::view::viewer::Viewer;
 use crate::net::wakeups::mailbox::Receiver;
 use crate::types::{BootId, Name, NodeId, Refusal};
 
-pub use self::incoming::Incoming;
+use self::holding::SurveyTurns;
+pub use self::incoming::{Incoming, Waiter};
 use self::keyring::OwnKeys;
 pub use self::keyring::{ClusterKeys, ClusterKeysError, KeyReport, KeyringChange, MemberKeys};
 pub use self::lifecycle::Shutdown;
+pub use self::monitoring::Tap;
 use self::questions::Desk;
 pub use self::questions::{Answers, Asked, Questions};
-pub use self::rumor_reader::RumorReader;
+pub use self::rumors::RumorReader;
 pub use self::shared_writes::{KeyOp, KeyWrite};
-use self::survey_turns::SurveyTurns;
-pub use self::tap::Tap;
-pub use self::wait_any::Waiter;
 
 /// Controls a running node. [`Builder::start`](super::Builder::start) returns it.
 ///

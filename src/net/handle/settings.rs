@@ -5,9 +5,9 @@ use std::sync::{MutexGuard, PoisonError};
 
 use super::Handle;
 use crate::config::{SeenVoters, Voters};
-use crate::net::channels::advertised;
+use crate::net::channels::vitals;
 use crate::net::error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError};
-use crate::net::values::setup::Setup;
+use crate::net::values::Setup;
 use crate::seal::{KeyId, Sealing};
 use crate::types::{ClusterKey, Refusal};
 
@@ -84,7 +84,7 @@ impl Handle {
     /// When the address cannot be used, or the event loop does not accept or answer the request.
     #[doc(hidden)]
     pub fn set_addr(&self, addr: SocketAddr) -> Result<(), SetAddrError> {
-        advertised::check(addr, self.local_addr())?;
+        vitals::check(addr, self.local_addr())?;
         let set = self.0.commands.call(move |turn| {
             let set = turn.node.set_addr(turn.now, addr);
             debug_assert!(set.is_ok(), "the address has been checked");

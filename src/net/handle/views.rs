@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 
 use super::Handle;
 use crate::net::error::CommandError;
-use crate::net::view::DEPARTURE_KEY;
-use crate::net::view::early::check_visible;
 use crate::net::view::readers::{Views, Watch};
-use crate::net::view::snapshot::View;
 use crate::net::view::value::ViewValue;
+use crate::net::view::viewer::check_visible;
+use crate::net::view::{DEPARTURE_KEY, View};
 use crate::state::{SharedOp, SharedWrite};
 use crate::types::{Class, MergeRule, Refusal};
 

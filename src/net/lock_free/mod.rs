@@ -6,4 +6,3 @@ pub(crate) mod payloads;
 pub(crate) mod queue;
 pub(crate) mod ring;
 pub(crate) mod seqlock;
-pub(crate) mod words;

@@ -21,7 +21,7 @@
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
 
 use super::atomic::{AtomicU64, zeroed_words};
-use super::words::{WORD, load_bytes, store_bytes};
+use super::payloads::{WORD, load_bytes, store_bytes};
 
 const RECORD_WORDS: usize = 5;
 const SLOT_WORDS: usize = 16;

@@ -4,7 +4,7 @@
 use core::net::SocketAddr;
 use std::io;
 
-use super::transport::Transport;
+use super::Transport;
 use crate::net::system::address::Family;
 use crate::net::system::counters::IoCounters;
 use crate::net::system::{Arrived, Calls, Departing, Messages, SendError, refuses_calls, refuses_segments};

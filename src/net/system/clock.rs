@@ -1,4 +1,5 @@
-//! The monotonic clock of the event loops.
+//! The clocks of the host: the monotonic one of the event loops, and the wall clock, which dates lasting writes and
+//! snapshots.
 
 use core::time::Duration;
 use std::sync::OnceLock;
@@ -32,4 +33,9 @@ impl Clock {
     pub(crate) fn since_boot(self, at: Instant) -> Duration {
         self.began.saturating_add(Duration::from_nanos(at.as_nanos()))
     }
+}
+
+/// Returns the time in milliseconds since 1970.
+pub(crate) fn wall_ms() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |wall| wall.as_millis() as u64)
 }

@@ -2,11 +2,10 @@
 
 use core::fmt;
 
+use super::View;
 use super::mirror::Mirror;
-use super::snapshot::View;
 use crate::members::table::MemberEntry;
-use crate::net::channels::view_batch::{Batch, MemberRecord, Moment};
-use crate::net::channels::view_feed::{FeedReader, FeedWriter, feed};
+use crate::net::channels::view_feed::{Batch, FeedReader, FeedWriter, MemberRecord, Moment, feed};
 use crate::node::Node;
 use crate::types::Instant;
 

@@ -10,7 +10,7 @@ use super::map::{Key, Map};
 use super::value::ViewValue;
 use super::{DEPARTURE_KEY, is_control, is_reserved};
 use crate::members::Tags;
-use crate::net::channels::view_batch::MemberRecord;
+use crate::net::channels::view_feed::MemberRecord;
 use crate::types::{BootId, NodeId};
 use crate::wire::State;
 

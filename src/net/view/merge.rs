@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::map::{Key, Map};
 use super::value::ViewValue;
-use crate::net::values::keys::Merged;
+use crate::net::values::Merged;
 use crate::state::encoding::{LOGICAL_BITS, greater};
 use crate::state::shared::values::{Share, clamped, is_conflicting_unset};
 use crate::state::store::Stamp;

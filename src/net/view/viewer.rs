@@ -1,25 +1,25 @@
-//! The handles' side of views: starts the thread, reads views, and lets writers wait until views show their writes.
+//! Starts and runs the thread that builds the views of a node. It sleeps until the event loop sends changes, and ends with
+//! the node. Handles read its views here, and writers wait until views show their writes.
 
 use core::sync::atomic::Ordering::{Relaxed, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
-use std::sync::{Arc, Mutex, Once, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::{io, thread};
 
-use super::early::Early;
-use super::is_control;
 use super::mirror::Mirror;
-use super::published::Cursor;
-use super::readers::Views;
-use super::snapshot::View;
-use super::thread::{Common, ViewThread};
+use super::readers::{Cursor, Published, Views};
+use super::{View, is_control, is_reserved};
 use crate::config::Limits;
 use crate::net::channels::calls::Caller;
 use crate::net::channels::shared::Shared;
-use crate::net::channels::view_feed::{FeedReader, Requests};
+use crate::net::channels::view_feed::{Batch, FeedReader, Requests};
 use crate::net::error::CommandError;
-use crate::state::{AttributeChange, check_attribute};
-use crate::types::{Phase, Refusal};
+use crate::net::system::clock::wall_ms;
+use crate::net::wakeups::mailbox::NoItem;
+use crate::state::{AttributeChange, WriteAll, check_attribute};
+use crate::types::{Instant, Phase, Refusal, Span};
 
 /// The longest wait for the last view of a node that is told to end.
 const LAST_VIEW_WITHIN: Duration = Duration::from_millis(100);
@@ -234,5 +234,252 @@ impl Viewer {
             self.show_write()
         }
         Ok(())
+    }
+}
+
+/// The number of records for which the first batch has room.
+const FIRST_BATCH: usize = 256;
+/// After this many full batches in a row, the batch gets twice the room. So one batch comes to hold all that changes
+/// while the thread has it, however fast the node changes.
+const FULL_BATCHES: u32 = 8;
+/// The highest number of attributes from before the join that one call writes, unless some were set together.
+const EARLY_PER_CALL: usize = 256;
+/// The time between two attempts to write the attributes from before the join, while the store has no room for them.
+const RETRY: Span = Span::secs(1);
+
+/// The parts of a node's views that the thread shares with the handles. They do not keep the node alive.
+#[derive(Debug)]
+struct Common {
+    shared: Arc<Shared>,
+    state: Caller,
+    feed: FeedReader,
+    published: Arc<Published>,
+    early: Mutex<Early>,
+}
+
+impl Common {
+    fn early(&self) -> MutexGuard<'_, Early> {
+        self.early.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Writes ephemeral attributes: all of them, or none.
+    fn write_all<'a>(
+        &self,
+        changes: impl Iterator<Item = AttributeChange<'a>>,
+        is_group: bool,
+    ) -> Result<(), CommandError> {
+        let changes: Vec<_> = changes.map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec))).collect();
+        let (mut write, wall_ms) = (WriteAll::new(is_group), wall_ms());
+        let written = self.state.call_in_steps(move |turn| {
+            let change = |nth: usize| changes.get(nth).map(|(key, value)| (&key[..], value.as_deref()));
+            turn.node.set_wall_clock(wall_ms);
+            turn.node.write_some(turn.now, &mut write, change)
+        });
+        written?.map_err(CommandError::Refused)
+    }
+
+    /// Writes the attributes that have waited for the join.
+    fn write_early(&self, early: &mut Early) -> Result<(), CommandError> {
+        if early.is_empty() {
+            return Ok(());
+        }
+        let values = early.in_order().map(|(key, value)| (key.to_vec(), Some(value.to_vec())));
+        let all: Vec<_> = early.removals.iter().map(|key| (key.clone(), None)).chain(values).collect();
+        for some in all.chunks(if early.is_group { all.len() } else { EARLY_PER_CALL }) {
+            self.write_all(some.iter().map(|(key, value)| (&key[..], value.as_deref())), early.is_group)?;
+            some.iter().for_each(|(key, _)| early.forget(key));
+        }
+        early.clear();
+        Ok(())
+    }
+}
+
+/// The state of the thread.
+struct ViewThread {
+    common: Arc<Common>,
+    mirror: Mirror,
+    /// The [revision](Early::revision) of the early attributes that the mirror has.
+    revision: u64,
+    /// The time of the next attempt to write the early attributes, if the last one has failed.
+    retry_at: Option<Instant>,
+    /// The number of full batches in a row.
+    full_batches: u32,
+    /// Whether the node has been a member since it last began to join.
+    was_member: bool,
+}
+
+impl ViewThread {
+    /// Builds views until the node ends.
+    fn run(common: Arc<Common>) {
+        let mirror = Mirror::new(&common.shared);
+        let mut thread = Self { common, mirror, revision: 0, retry_at: None, full_batches: 0, was_member: false };
+        thread.take_early();
+        let mut next = Some(Batch::new(FIRST_BATCH));
+        while let Some(batch) = next {
+            next = thread.exchange(batch).map(|batch| thread.take(batch));
+        }
+    }
+
+    /// Lends the event loop a batch, and waits until it is filled. Returns `None` if the node has ended.
+    fn exchange(&self, batch: Batch) -> Option<Batch> {
+        let Common { shared, feed, .. } = &*self.common;
+        feed.lend(shared, batch);
+        let mut deadline = self.mirror.deadline().into_iter().chain(self.retry_at).min();
+        loop {
+            match feed.wait(deadline.map_or(Duration::MAX, |at| at.since(shared.now()).into())) {
+                Ok(batch) => return Some(batch),
+                Err(NoItem::Ended) => return None,
+                Err(NoItem::Empty) => {
+                    feed.requests.ask(shared);
+                    deadline = None;
+                }
+            }
+        }
+    }
+
+    /// Applies a batch, and publishes a view if it was the last. Returns the batch to fill next.
+    fn take(&mut self, batch: Batch) -> Batch {
+        self.mirror.apply(&batch);
+        if !batch.is_last {
+            self.full_batches += 1;
+            let grows = batch.records.is_empty() || self.full_batches.is_multiple_of(FULL_BATCHES);
+            return if grows { Batch::new(2 * batch.records.capacity()) } else { batch };
+        }
+        self.full_batches = 0;
+        let now = batch.moment.now;
+        self.was_member |= batch.is_joined;
+        if !batch.is_joined {
+            self.retry_at = None;
+            if self.common.shared.vitals.phase() == Phase::Joining && core::mem::take(&mut self.was_member) {
+                self.common.early().renew_given();
+            }
+        } else if self.retry_at.is_none_or(|at| at <= now) {
+            self.retry_at = self.common.write_early(&mut self.common.early()).err().map(|_| now + RETRY);
+        }
+        if self.take_early() {
+            // The attributes may have moved into the store after this batch was filled. A view would then lack them.
+            self.common.feed.requests.ask(&self.common.shared);
+        } else {
+            let (view, is_new) = self.mirror.view(&batch.moment);
+            self.common.published.publish(is_new.then_some(view), batch.request);
+        }
+        batch
+    }
+
+    /// Copies the early attributes into the mirror. Returns whether they have changed.
+    fn take_early(&mut self) -> bool {
+        let early = self.common.early();
+        let has_changed = core::mem::replace(&mut self.revision, early.revision) != early.revision;
+        if has_changed {
+            self.mirror.set_early(early.in_order());
+        }
+        has_changed
+    }
+}
+
+impl Drop for ViewThread {
+    fn drop(&mut self) {
+        self.common.published.end();
+    }
+}
+
+/// Refuses a key that views do not show.
+pub(crate) fn check_visible(key: &[u8]) -> Result<(), Refusal> {
+    if is_reserved(key) { Err(Refusal::ReservedKey) } else { Ok(()) }
+}
+
+/// The attributes that wait for the join.
+#[derive(Debug, Default)]
+pub(crate) struct Early {
+    /// The values by key, each with the number of its write.
+    values: BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
+    bytes: usize,
+    /// The keys to remove. An earlier process may have left durable values under them.
+    removals: BTreeSet<Vec<u8>>,
+    /// The attributes of the builder that the node still has, with their present values.
+    given: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Whether some of the values were set together.
+    is_group: bool,
+    /// The number of changes so far.
+    revision: u64,
+}
+
+impl Early {
+    /// Checks and keeps the attributes of a builder. An error names the key.
+    pub(crate) fn of(limits: &Limits, attributes: &[(Vec<u8>, Vec<u8>)]) -> Result<Self, String> {
+        let mut early = Self::default();
+        for (key, value) in attributes {
+            let change = (&key[..], Some(&value[..]));
+            check_visible(key)
+                .and_then(|()| check_attribute(limits, change))
+                .and_then(|()| early.keep(limits, &[change]))
+                .map_err(|refusal| format!("\"{}\": {refusal}", key.escape_ascii()))?;
+            early.given.insert(key.clone(), value.clone());
+        }
+        Ok(early)
+    }
+
+    /// Notes that the program has changed an attribute. `None` means that it is not to be written again.
+    fn note_change(&mut self, (key, value): AttributeChange<'_>) {
+        match (self.given.get_mut(key), value) {
+            (Some(given), Some(value)) => value.clone_into(given),
+            (Some(_), None) => drop(self.given.remove(key)),
+            (None, _) => {}
+        }
+    }
+
+    /// Lets the attributes of the builder wait for the next join, because the node has lost its membership.
+    fn renew_given(&mut self) {
+        for (key, value) in self.given.clone() {
+            self.forget(&key);
+            self.bytes += key.len() + value.len();
+            self.values.insert(key, (self.revision, value));
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.values.is_empty() && self.removals.is_empty()
+    }
+
+    /// Returns the attributes in the order in which they were set.
+    fn in_order(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let mut all: Vec<_> = self.values.iter().collect();
+        all.sort_unstable_by_key(|(_, (nth, _))| *nth);
+        all.into_iter().map(|(key, (_, value))| (&key[..], &value[..]))
+    }
+
+    /// Keeps all changes, whose keys must differ from each other, or none if they exceed the limits.
+    pub(super) fn keep(&mut self, limits: &Limits, changes: &[AttributeChange<'_>]) -> Result<(), Refusal> {
+        let (mut keys, mut bytes) = (self.values.len(), self.bytes);
+        for (key, value) in changes {
+            let former = self.values.get(*key).map(|(_, value)| key.len() + value.len());
+            keys = keys + usize::from(value.is_some()) - usize::from(former.is_some());
+            bytes = bytes + value.map_or(0, |value| key.len() + value.len()) - former.unwrap_or(0);
+        }
+        let removed = changes.iter().filter(|(key, value)| value.is_none() && !self.removals.contains(*key));
+        if keys.max(self.removals.len() + removed.count()) > limits.state_keys as usize {
+            return Err(Refusal::StateFull { what: "limits.state_keys", max: limits.state_keys });
+        }
+        if bytes > limits.state_bytes as usize {
+            return Err(Refusal::StateFull { what: "limits.state_bytes", max: limits.state_bytes });
+        }
+        for (key, value) in changes {
+            self.forget(key);
+            self.removals.extend(value.is_none().then(|| key.to_vec()));
+            self.values.extend(value.map(|value| (key.to_vec(), (self.revision, value.to_vec()))));
+        }
+        self.bytes = bytes;
+        self.is_group |= changes.len() > 1;
+        Ok(())
+    }
+
+    fn forget(&mut self, key: &[u8]) {
+        self.revision += 1;
+        self.removals.remove(key);
+        self.bytes -= self.values.remove(key).map_or(0, |(_, value)| key.len() + value.len());
+    }
+
+    fn clear(&mut self) {
+        *self = Self { revision: self.revision + 1, given: core::mem::take(&mut self.given), ..Self::default() };
     }
 }

@@ -10,7 +10,6 @@
 //! while the waker queues the work and then checks for a sleeper. `models/loom` checks this with loom.
 
 pub(crate) mod doorbell;
-pub(crate) mod latch;
 pub(crate) mod loop_waker;
 pub(crate) mod mailbox;
 pub(crate) mod reader_backoff;

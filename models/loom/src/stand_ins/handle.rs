@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use loom::sync::atomic::AtomicU64;
 
-use crate::net::wakeups::latch::Latch;
+use crate::net::wakeups::doorbell::Latch;
 use crate::net::wakeups::readiness::{Readiness, Signal};
 
 pub(crate) type Incoming = u64;

@@ -12,7 +12,7 @@ use core::time::Duration;
 
 use crate::events::RumorRef;
 use crate::net::lock_free::ring::Record;
-use crate::net::values::delivery::{Delivery, Rumor};
+use crate::net::values::{Delivery, Rumor};
 use crate::types::{Class, NodeId, RumorId, Topic};
 
 const RUMOR: u8 = 0;

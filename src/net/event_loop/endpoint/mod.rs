@@ -1,15 +1,11 @@
 //! An [`Endpoint`] is one node of an event loop: the [`Node`], its socket, and the loop's ends of the queues to its
 //! handles. This file builds it, and `round.rs` runs it.
 
-mod closing;
-mod notices;
+mod datagrams;
 mod output;
-mod receiving;
 mod requests;
 mod round;
 pub(super) mod rumor_loops;
-mod sending;
-mod series;
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -27,30 +23,27 @@ use crate::events::{Event, Notice};
 use crate::folder::FolderError;
 use crate::net::channels::calls::{self, Call, CallQueue};
 use crate::net::channels::deliveries::{self, Deliveries, Reread};
+use crate::net::channels::events::TapWriter;
+use crate::net::channels::events::{self, LossyWriter};
 use crate::net::channels::loop_group::LoopGroup;
-use crate::net::channels::lossy::{self, LossyWriter};
 use crate::net::channels::member_snapshot::{self, Snapshot};
 use crate::net::channels::publications::{self, Publications};
 use crate::net::channels::questions::{self, LoopEnds};
 use crate::net::channels::reports::{LoopHistograms, Reports};
 use crate::net::channels::shared::{Fixed, Shared};
-use crate::net::channels::tap::TapWriter;
 use crate::net::channels::view_feed::{self, FeedWriter};
 use crate::net::data_dir::{self, SnapshotSender};
 use crate::net::error::{StartError, os};
 use crate::net::handle::Handle;
 use crate::net::lock_free::queue::Queue;
 use crate::net::options::Options;
-use crate::net::socket::BoundSocket;
-use crate::net::socket::backlog::Backlog;
-use crate::net::socket::buffers::Buffers;
-use crate::net::socket::transport::Transport;
+use crate::net::socket::buffers::{Backlog, Buffers};
+use crate::net::socket::{BoundSocket, Transport};
 use crate::net::system::address::reaches;
 use crate::net::system::clock::Clock;
 use crate::net::system::counters::IoCounters;
 use crate::net::system::{self, Calls};
-use crate::net::values::keys::Change;
-use crate::net::values::setup::Setup;
+use crate::net::values::{Change, Setup};
 use crate::net::view::viewer::Viewer;
 use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::net::wakeups::mailbox::Mailbox;
@@ -80,7 +73,7 @@ pub(crate) struct Endpoint {
     paced_until: Option<Instant>,
     /// Whether a handle had stopped the node before this round.
     has_seen_stop: bool,
-    pub series: series::Series,
+    pub series: requests::Series,
     pub publications: Publications,
     pub deliveries: Deliveries,
     pub state: CallQueue,
@@ -234,14 +227,14 @@ struct Queues {
 fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max: usize) -> (Queues, Handle) {
     let (command_caller, commands) = calls::queue(shared, options.commands);
     let (state_caller, state) = calls::queue(shared, STATE_CALLS);
-    let (events, event_receiver) = lossy::queue(options.events);
-    let (notices, notice_receiver) = lossy::queue(notices_max);
+    let (events, event_receiver) = events::queue(options.events);
+    let (notices, notice_receiver) = events::queue(notices_max);
     let payload_max = limits.rumor_payload as usize;
     let (publisher, publications) = publications::publications(options.publications, payload_max);
     let (mut deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
     deliveries.set_signal(&shared.signal);
     reader.loop_spins = options.spin > Duration::ZERO;
-    let (changes, change_receiver) = lossy::queue(options.changes);
+    let (changes, change_receiver) = events::queue(options.changes);
     let (feed, views) = view_feed::feed(limits);
     let viewer = Viewer::new(shared, state_caller.clone(), feed, limits);
     let (handle_ends, questions) = questions::channel();
@@ -304,7 +297,7 @@ impl Endpoint {
             sent_at_refusal: None,
             paced_until: None,
             has_seen_stop: false,
-            series: series::Series::default(),
+            series: requests::Series::default(),
             publications: queues.publications,
             deliveries: queues.deliveries,
             state: queues.state,
@@ -317,7 +310,7 @@ impl Endpoint {
             backlog: Backlog::new(options.batch, max_datagram),
             read_before_timers: 0,
             time_of_batch: Instant::ZERO,
-            receiving_time: receiving::RECEIVING_TIME,
+            receiving_time: datagrams::RECEIVING_TIME,
             watched_for_room: false,
             encode_measured: false,
             may_write: 0,

@@ -1,15 +1,22 @@
 //! Takes the output of a node after each input, and sorts its events and notices into the queues to the handles.
+//!
+//! Passes the last rumors and reports of losses to the program, when a node has left or ends.
+//!
+//! The rumors that were held back may be more than the queue to the reader holds, and each event loop has its own. So
+//! `LeaveDone`, and the end of the node that follows it, wait until all event loops have queued theirs.
 
 use super::Endpoint;
 use super::rumor_loops::GroupedLoop;
-use crate::events::Event;
+use crate::events::{Event, Notice};
 use crate::net::channels::deliveries::Marker;
 use crate::net::socket::buffers::Buffers;
-use crate::net::values::keys::Change;
-use crate::types::Instant;
+use crate::net::values::Change;
+use crate::types::{Instant, Span};
 
 /// The highest number of deliveries that have waited in the node, and are queued after one input.
 const WAITING_PER_INPUT: usize = 256;
+/// The longest time for which `LeaveDone` waits for the reader of rumors, and for the other event loops.
+const CLOSED_WITHIN: Span = Span::millis(500);
 
 impl Endpoint {
     /// Takes the output of the node after an input: datagrams go into the outgoing batch, events into the queues.
@@ -161,5 +168,65 @@ impl Endpoint {
             self.tap.copy_event(tap, event);
         }
         self.io.events_lost += self.events.put(event);
+    }
+
+    /// Reports a notice to all readers.
+    pub(crate) fn queue_notice(&mut self, now: Instant, notice: Notice) {
+        self.log_notice(now, notice);
+        self.notices.put(notice);
+    }
+
+    fn log_notice(&mut self, now: Instant, notice: Notice) {
+        self.traces.report_notice(now, &notice);
+        if let Some(tap) = self.shared.open_tap() {
+            self.tap.copy_notice(tap, notice);
+        }
+    }
+
+    /// Reports up to `max` dropped writes. They wait in the node while the program's queue is long, but the other readers do
+    /// not wait for the program.
+    pub(super) fn report_dropped_writes(&mut self, now: Instant, max: usize) {
+        if self.node.dropped_writes().is_empty() {
+            return;
+        }
+        for _ in 0..max {
+            let Some(notice) = self.node.dropped_writes().next_to_log() else { break };
+            self.log_notice(now, notice);
+        }
+        for _ in self.notices.len()..max {
+            let Some(notice) = self.node.dropped_writes().pop_logged() else { break };
+            self.notices.put(notice);
+        }
+    }
+
+    /// Takes a step of giving up the missing rumors, if the node has left. Reports the leave after the last one.
+    pub(super) fn continue_closing(&mut self, now: Instant) {
+        if !self.node.is_closing() {
+            return;
+        }
+        let deadline = *self.closes_by.get_or_insert(now + CLOSED_WITHIN);
+        let has_steps = self.node.close_some();
+        self.take_reports(now);
+        self.pending.work |= has_steps;
+        let group = self.grouped.as_deref().map(|grouped| &grouped.group);
+        let awaits_others = !self.only_rumors && group.is_some_and(|group| !group.are_rumor_loops_closed());
+        if has_steps || now < deadline && (awaits_others || self.node.events().has_waiting()) {
+            return;
+        }
+        if let (true, Some(group)) = (self.only_rumors, group) {
+            group.note_rumor_loop_closed();
+        }
+        self.closes_by = None;
+        self.node.finish_closing();
+        self.take_reports(now);
+    }
+
+    /// Takes all steps that are left, because the node ends. A leave may have been cut short, or not have begun.
+    pub(super) fn close_at_once(&mut self, now: Instant) {
+        while self.node.close_some() {
+            self.take_reports(now);
+        }
+        self.node.finish_closing();
+        self.take_reports(now);
     }
 }

@@ -14,7 +14,7 @@
 //! batches, and no long job delays a probe.
 
 use super::Endpoint;
-use super::sending::WRITTEN_PER_ROUND;
+use super::datagrams::WRITTEN_PER_ROUND;
 use crate::events::Notice;
 use crate::net::event_loop::long_rounds::Job;
 use crate::net::socket::buffers::Buffers;

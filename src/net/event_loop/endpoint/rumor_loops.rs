@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use super::Endpoint;
 use crate::config::Limits;
-use crate::net::channels::counter_lead::Lead;
-use crate::net::channels::loop_group::LoopGroup;
+use crate::net::channels::loop_group::{Lead, LoopGroup};
 use crate::net::channels::member_snapshot::Copied;
 use crate::net::channels::shared::Shared;
 use crate::net::socket::buffers::Buffers;
