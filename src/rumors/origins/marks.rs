@@ -4,8 +4,7 @@
 //! A mark counts in the fingerprint for as long as its origin would. Afterwards it is an *end*. When the table is full,
 //! the oldest end makes room.
 
-use super::liveness::is_instance_up;
-use super::{Origin, Origins};
+use super::{Origin, Origins, is_instance_up};
 use crate::bounded::{SlotSet, Tree};
 use crate::config::Limits;
 use crate::context::{Context, Timer};

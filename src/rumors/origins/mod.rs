@@ -1,35 +1,29 @@
 //! The table of origins: the nodes that publish rumors. Each instance (process) of a node has its own entry, because it
 //! numbers its rumors from 1 again (rule R9 in `docs/rules.md`).
 
-mod bitmaps;
-mod fresh;
-mod liveness;
-mod loss_reports;
 mod marks;
 mod requests;
 mod settling;
-mod step;
 mod stream_links;
 mod window;
-
-pub(crate) use fresh::FreshOrigins;
-pub(crate) use liveness::is_instance_up;
-pub(crate) use loss_reports::LossReports;
-pub(crate) use marks::{ENDS_MIN, Instance, Mark, Marks, Standing, settled_sum};
-pub(crate) use requests::{Cause, RumorRequests, Waits};
-pub(crate) use step::Step;
-pub(crate) use stream_links::LINKS_MAX;
-pub(crate) use window::{Marked, SequenceWindow};
 
 use core::num::NonZeroU64;
 
 use zerocopy::FromZeros;
 
 use crate::bounded::{Index, MemberSlot, OriginSlot, SlotSet};
+use crate::context::Context;
+use crate::members::Members;
 use crate::types::{Instant, NodeId, RumorId};
 use crate::wire::RawDigest;
-use bitmaps::Bitmaps;
 use stream_links::StreamLinks;
+use window::Bitmaps;
+
+pub(crate) use marks::{ENDS_MIN, Instance, Mark, Marks, Standing, settled_sum};
+pub(crate) use requests::{Cause, LossReports, RumorRequests, Waits};
+pub(crate) use settling::FreshOrigins;
+pub(crate) use stream_links::LINKS_MAX;
+pub(crate) use window::{Marked, SequenceWindow};
 
 /// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt. A
 /// node may meet an origin at any age, and one that publishes 200,000 rumors a second needs 11 years to get so far.
@@ -173,6 +167,11 @@ impl Origin {
         self.supplied_after = self.supplied_after.max(sequence);
         self.retained -= 1;
         debug_assert!(self.held <= self.retained, "the payloads of held rumors are retained");
+    }
+
+    /// Whether this instance of an origin is up. The origin can be this node itself.
+    pub(crate) fn is_up(&self, cx: &Context, members: &Members) -> bool {
+        is_instance_up(cx, members, self.id, self.boot)
     }
 }
 
@@ -406,11 +405,47 @@ const fn key(id: NodeId, boot: u32) -> NodeId {
     NodeId::from_u64(id.as_u64() ^ boot as u64)
 }
 
+/// Whether the member `id` is up, and the lower half of its boot id is `boot`.
+pub(crate) fn is_instance_up(cx: &Context, members: &Members, id: NodeId, boot: u32) -> bool {
+    if id == cx.me.id {
+        // Also while this node is no member: it may join again, and then goes on with its sequence numbers.
+        return boot == cx.me.boot.tag();
+    }
+    let member = members.table.find(id).map(|slot| members.table.get(slot));
+    member.is_some_and(|member| member.state.is_up() && member.boot.tag() == boot)
+}
+
+/// The most runs of missing rumors in one step.
+const RUNS_MAX: u32 = 256;
+
+/// The next step in giving up the missing rumors of an origin.
+#[derive(Clone, Copy, Debug)]
+pub struct Step {
+    pub origin: OriginSlot,
+    /// The last sequence number of this step.
+    pub end: u64,
+    /// The last sequence number of all steps.
+    pub to: u64,
+}
+
+impl Step {
+    /// Returns the next step. It follows a small window, so that simulations with such limits take several.
+    pub fn towards(cx: &Context, origins: &Origins, origin: OriginSlot, to: u64) -> Self {
+        let runs = (cx.params.limits.rumor_window / 16).min(RUNS_MAX);
+        Self { origin, end: origins.get(origin).window.end_of_runs(origins.bits(origin), runs, to), to }
+    }
+
+    pub const fn is_last(self) -> bool {
+        self.end == self.to
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use crate::types::Rng;
-    use std::collections::BTreeMap;
 
     #[test]
     fn only_a_long_pause_ends_a_stream() {

@@ -1,17 +1,75 @@
-//! Handles the origins of which no rumor is missing: adds them to the fingerprint once they are
-//! [settled](crate::rumors#terms), and forgets them some time after they have died or left.
+//! The stages of an origin of which no rumor is missing. It is *fresh* while it has new rumors whose digest is not queued.
+//! Once it is [settled](crate::rumors#terms), it is added to the fingerprint. Some time after it has died or left, it is
+//! forgotten.
 
-use super::{Origin, Standing, settled_sum};
-use crate::bounded::OriginSlot;
+use super::{Origin, Origins, Standing, settled_sum};
+use crate::bounded::{OriginSlot, boxed_slice};
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::rumors::{RUMORS_PER_STEP, Rumors, STEP_PAUSE};
 use crate::types::{Instant, NodeId, Phase};
 
+/// The number of origins that leave the list in one call.
+const STEP: usize = 256;
+
+/// The slots of the origins with new rumors whose digest is not queued yet, in the order of their first such rumor.
+///
+/// A new rumor only marks its origin as fresh. The digest is queued, and the origin's next check scheduled, in the next
+/// gossip round, or earlier if a datagram has room for digests or the rumor timer fires. So urgent rumors are forwarded
+/// sooner, and many rumors of one origin share this work.
+#[derive(Debug)]
+pub struct FreshOrigins {
+    /// The first `len` entries are in use. The capacity is that of the table of origins.
+    slots: Box<[OriginSlot]>,
+    len: usize,
+}
+
+impl FreshOrigins {
+    /// Creates an empty list for a table of `origins` origins.
+    #[must_use]
+    pub fn new(origins: usize) -> Self {
+        Self { slots: boxed_slice(origins, OriginSlot::FIRST), len: 0 }
+    }
+
+    /// Returns the number of bytes that [`FreshOrigins::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes(origins: usize) -> usize {
+        origins * size_of::<u32>()
+    }
+
+    /// Whether no origin has new rumors whose digest is still to be queued.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Notes that an origin has new rumors, and resets its [`Origin::in_fingerprint`] to 0. Returns the previous value,
+    /// which the caller must subtract from the fingerprint.
+    #[must_use]
+    pub fn add(&mut self, slot: OriginSlot, origin: &mut Origin) -> u64 {
+        if origin.is_fresh {
+            debug_assert_eq!(origin.in_fingerprint, 0, "a fresh origin does not count in the fingerprint");
+            return 0;
+        }
+        origin.is_fresh = true;
+        self.slots[self.len] = slot;
+        self.len += 1;
+        core::mem::take(&mut origin.in_fingerprint)
+    }
+
+    /// Removes the last [`STEP`] origins from the list, and returns their slots.
+    pub fn take_step(&mut self, origins: &mut Origins) -> &[OriginSlot] {
+        let taken = &self.slots[self.len.saturating_sub(STEP)..self.len];
+        self.len -= taken.len();
+        taken.iter().for_each(|slot| origins.get_mut(*slot).is_fresh = false);
+        taken
+    }
+}
+
 impl Rumors {
     /// Takes a step of queuing the digests of the origins that have new rumors. Also schedules the checks that add these origins to the
     /// fingerprint again, once their rumors have had time to spread.
-    pub(in crate::rumors) fn schedule_fresh_origins(&mut self, cx: &mut Context, members: &Members) {
+    pub(crate) fn schedule_fresh_origins(&mut self, cx: &mut Context, members: &Members) {
         // A node that has left may still write an ack that was queued before, but must not arm a timer.
         if self.fresh_origins.is_empty() || cx.phase() == Phase::Left {
             return;
@@ -31,12 +89,12 @@ impl Rumors {
     }
 
     /// Returns the time at which [`Self::check_settling`] has work.
-    pub(in crate::rumors) fn next_settling(&self, members: &Members) -> Option<Instant> {
+    pub(crate) fn next_settling(&self, members: &Members) -> Option<Instant> {
         self.settling.nth(0).map(|(queued_at, _)| queued_at + members.settle_time())
     }
 
     /// Checks at most `count` origins whose new rumors have had time to reach all members ([`Members::settle_time`]).
-    pub(in crate::rumors) fn check_settling(&mut self, cx: &mut Context, members: &Members, count: usize) {
+    pub(crate) fn check_settling(&mut self, cx: &mut Context, members: &Members, count: usize) {
         let queued_by = cx.now() - members.settle_time();
         for _ in 0..count {
             let Some((queued_at, origin)) = self.settling.nth(0).filter(|(at, _)| *at <= queued_by) else { return };
@@ -57,7 +115,7 @@ impl Rumors {
     /// An origin is settled once no new rumor has arrived for [`Members::settle_time`]. It then counts in the
     /// fingerprint while it is up or its last rumor has not expired. An origin that is down is removed from the table
     /// when its last rumor is twice as old as the retention time, and none of its rumors is in the store.
-    pub(in crate::rumors) fn check_complete_origin(
+    pub(crate) fn check_complete_origin(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -95,7 +153,7 @@ impl Rumors {
     }
 
     /// Replaces an origin of which no rumor is retained or missing with its mark. Returns `false` if there is no room for that.
-    pub(in crate::rumors) fn retire(&mut self, cx: &mut Context, members: &Members, slot: OriginSlot) -> bool {
+    pub(crate) fn retire(&mut self, cx: &mut Context, members: &Members, slot: OriginSlot) -> bool {
         let record = self.origins.get(slot);
         let standing = if record.is_up(cx, members) {
             Standing::Up
@@ -133,14 +191,14 @@ impl Rumors {
     }
 
     /// Removes the hashes of origins from the fingerprint, because new rumors of them have arrived.
-    pub(in crate::rumors) fn subtract_from_fingerprint(&mut self, now: Instant, amount: u64) {
+    pub(crate) fn subtract_from_fingerprint(&mut self, now: Instant, amount: u64) {
         if amount != 0 {
             (self.root, self.root_changed_at) = (self.root.wrapping_sub(amount), now);
         }
     }
 
     /// Sets the amount that an origin adds to the fingerprint of the rumors. 0 if it does not count.
-    pub(in crate::rumors) fn set_in_fingerprint(&mut self, now: Instant, origin: OriginSlot, sum: u64) {
+    pub(crate) fn set_in_fingerprint(&mut self, now: Instant, origin: OriginSlot, sum: u64) {
         let record = self.origins.get_mut(origin);
         if record.in_fingerprint != sum {
             let change = sum.wrapping_sub(record.in_fingerprint);

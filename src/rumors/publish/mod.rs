@@ -1,22 +1,27 @@
-//! Accepts the rumors that the program publishes.
+//! Accepts the rumors that the program publishes, and keeps track of them: which are not sent yet, which another member
+//! holds, and when each was published.
 
-pub(crate) mod own_history;
 #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only an event loop waits"))]
 pub(crate) mod pacing;
-pub(super) mod unsent;
 
+use self::pacing::OwnStream;
 use super::Rumors;
-use super::delivery::rumor_ref;
-use super::delivery::subscriptions::Order;
+use super::delivery::{Order, rumor_ref};
 use super::origins::SequenceWindow;
 use super::store::evict::evict_or_renew;
 use super::store::{NewRumor, Room};
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::Limits;
 use crate::context::Context;
 use crate::events::RumorRef;
+use crate::life::handover::Confirmation;
 use crate::members::Members;
 use crate::types::{Class, Instant, Phase, Refusal, RumorId, Topic, debug_with_excerpt};
-use crate::wire::RawSequence;
+use crate::wire::{Digest, RawSequence};
+
+/// The number of unconfirmed rumors that a search looks at for each unsent one that it wants. It presumes the older ones
+/// unsent, as long as any rumor is.
+const SEARCHED_MAX: usize = 4_096;
 
 /// Returns the maximum length of a payload in bytes. A payload of this length fits into the store if the store is
 /// empty.
@@ -172,6 +177,91 @@ impl Rumors {
         let index = self.store.find(origin, id.sequence)?;
         Some((rumor_ref(&self.origins, &self.store, now, index), self.store.payload(index)))
     }
+
+    /// Notes the digest of another member, if it is about this node's own rumors.
+    pub(super) fn note_confirmation(
+        &mut self,
+        cx: &Context,
+        (origin, sender): (OriginSlot, Option<MemberSlot>),
+        digest: &Digest,
+    ) {
+        if !self.is_own(cx, digest.origin, digest.boot) {
+            return;
+        }
+        if let Some(sender) = sender {
+            let own = OwnStream { store: &self.store, origin, last: self.last_own() };
+            self.pacing.note_digest(own, sender, digest);
+        }
+        self.confirmed.arrived = self.confirmed.arrived.max(digest.complete);
+        if digest.kept > 0 {
+            self.confirmed.sequence = self.confirmed.sequence.max(digest.complete);
+        }
+        if digest.complete < self.last_own() {
+            self.confirmed.lacked_at = cx.now();
+        }
+    }
+
+    /// Returns the sequence number of this node's last rumor, or 0.
+    pub(crate) fn last_own(&self) -> u64 {
+        self.published.map_or(0, |last| last.sequence)
+    }
+
+    /// Returns how many of this node's rumors up to the sequence number `last` wait for their eager push or their first
+    /// gossip round, but at most `max`. Those that another member has confirmed do not count, and none does if no other
+    /// member is up.
+    pub(crate) fn unsent_up_to(&self, cx: &Context, members: &Members, last: u64, max: usize) -> u32 {
+        let own = self.origins.find(cx.me.id, cx.me.boot.tag());
+        let (Some(own), 1..) = (own, members.roster.up_len()) else { return 0 };
+        let after = self.confirmed.sequence.max(self.last_own().saturating_sub(self.store.len().into()));
+        let awaits_round = |index: &u32| self.gossip_queue.status(*index).is_some_and(|(_, sends)| sends == 0);
+        // The newest rumors are sent last, so the search begins with them.
+        let has_any = self.gossip_queue.has_unsent();
+        let for_rounds = (after + 1..=last).rev().take_while(|_| has_any).enumerate().filter(|(nth, sequence)| {
+            *nth >= max.saturating_mul(SEARCHED_MAX)
+                || self.store.find(own, *sequence).as_ref().is_some_and(awaits_round)
+        });
+        let for_push = self.push_queue.all().iter().filter(|index| {
+            let rumor = self.store.get(**index);
+            rumor.origin == own && (after + 1..=last).contains(&rumor.sequence) && !awaits_round(index)
+        });
+        for_push.map(drop).chain(for_rounds.map(drop)).take(max).count() as u32
+    }
+
+    /// Says what is known of this node's rumors up to the sequence number `last`, all of which have been sent since `sent_at`.
+    /// Also returns the member to ask for its digest, if that is due.
+    pub(crate) fn confirmation(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        last: u64,
+        sent_at: Instant,
+    ) -> (Confirmation, Option<MemberSlot>) {
+        let Some(own) = self.origins.find(cx.me.id, cx.me.boot.tag()) else { return (Confirmation::Held, None) };
+        let (now, published_at) = (cx.now(), self.origins.get(own).last_published);
+        let has_others = members.roster.up_len() > 0 || members.missing.count() > 0;
+        let is_needed = cx.params.rumor_digests && has_others && now < published_at + cx.params.rumor_retention;
+        if !is_needed || self.confirmed.sequence >= last {
+            return (Confirmation::Held, None);
+        }
+        let active_at = sent_at.max(self.confirmed.lacked_at);
+        if self.confirmed.arrived >= last {
+            // A member that cannot supply them may have joined since, so others get the time to request them.
+            let is_settled = now >= active_at.max(published_at) + members.settle_time();
+            return (if is_settled { Confirmation::Held } else { Confirmation::Awaited }, None);
+        }
+        if members.roster.up_len() == 0 || now >= active_at + members.settle_time() + cx.params.ack_ceiling * 2 {
+            return (Confirmation::Missing, None);
+        }
+        let mut peer = [MemberSlot::NONE];
+        if now >= self.confirmed.asked_at + cx.params.gossip_interval
+            && self.walks.peer().is_none()
+            && members.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1
+        {
+            self.confirmed.asked_at = now;
+            return (Confirmation::Awaited, Some(peer[0]));
+        }
+        (Confirmation::Awaited, None)
+    }
 }
 
 /// A rumor to be published.
@@ -186,3 +276,122 @@ pub struct Publication<'a> {
 }
 
 debug_with_excerpt! { Publication<'_>, "Publication" { topic, class; payload } }
+
+/// The confirmations of this node's own rumors, from the digests of other members.
+#[derive(Debug)]
+pub(crate) struct Confirmed {
+    /// The highest watermark of a member that can supply these rumors.
+    sequence: u64,
+    /// The last time at which a member still lacked some.
+    lacked_at: Instant,
+    /// The highest watermark of any member, even if it does not retain these rumors any more.
+    arrived: u64,
+    /// The last time at which a member was asked for its digest.
+    asked_at: Instant,
+}
+
+impl Confirmed {
+    pub(super) const NONE: Self =
+        Self { sequence: 0, lacked_at: Instant::EARLIEST, arrived: 0, asked_at: Instant::EARLIEST };
+}
+
+/// The maximum number of marks. Each says how many rumors this node had published at some time.
+const MARKS_MAX: usize = 256;
+/// Thinning out a full history leaves at most this many marks (pairs of a time and a sequence number).
+const MARKS_AFTER_THINNING: usize = MARKS_MAX * 3 / 4;
+/// Sets the resolution of a history that is thinned out. Adjacent periods are merged if together they last at most
+/// their age divided by this number. The divisor is halved until few enough periods remain.
+const FINEST_PART: u32 = 64;
+
+/// The times and sequence numbers of some of this node's own rumors (marks), the oldest first.
+///
+/// A log of checkpoints (time, sequence number) of this node's own rumors, called *marks*. It tells a member which
+/// rumors were published before it joined, even after they have left the store.
+///
+/// The log has a fixed size, so older marks are thinned out. The error of an answer is a small fraction of the time
+/// that it looks back. A mark before a long pause stays, so answers about a pause are exact.
+#[derive(Debug)]
+pub struct OwnHistory(Vec<(Instant, u64)>);
+
+impl OwnHistory {
+    /// Creates the history of a node that has published nothing.
+    #[must_use]
+    pub fn new() -> Self {
+        Self(Vec::with_capacity(MARKS_MAX))
+    }
+
+    /// Returns the number of bytes that [`OwnHistory::new`] allocates.
+    #[must_use]
+    pub const fn memory_bytes() -> usize {
+        MARKS_MAX * size_of::<(Instant, u64)>()
+    }
+
+    /// Whether the newest entry of the history has this sequence number.
+    #[must_use]
+    pub fn ends_with(&self, sequence: u64) -> bool {
+        self.0.last().is_some_and(|(_, last)| *last == sequence)
+    }
+
+    /// Notes that the rumor with this sequence number was published at the time `at`.
+    pub fn note(&mut self, at: Instant, sequence: u64) {
+        if self.0.len() == MARKS_MAX {
+            let mut part = FINEST_PART;
+            while self.0.len() > MARKS_AFTER_THINNING {
+                self.thin_out(at, part);
+                part /= 2;
+            }
+        }
+        self.0.push((at, sequence));
+    }
+
+    /// Removes each mark whose two neighbours are close: at most the age of the later one divided by `part` apart. If
+    /// `part` is 0, keeps only the first and the last mark.
+    fn thin_out(&mut self, now: Instant, part: u32) {
+        let (marks, mut kept) = (&mut self.0, 1);
+        for at in 1..marks.len() {
+            let is_close = |(next, _): &(Instant, u64)| next.since(marks[kept - 1].0) * part <= now.since(*next);
+            if !marks.get(at + 1).is_some_and(is_close) {
+                marks[kept] = marks[at];
+                kept += 1;
+            }
+        }
+        marks.truncate(kept);
+    }
+
+    /// Returns the highest sequence number that is known to have been published before the time `at`, or 0.
+    #[must_use]
+    pub fn published_before(&self, at: Instant) -> u64 {
+        let earlier = self.0.partition_point(|(published_at, _)| *published_at < at);
+        self.0[..earlier].last().map_or(0, |(_, sequence)| *sequence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Span;
+
+    fn at(tenths: u64) -> Instant {
+        Instant::ZERO + Span::millis(100 * tenths)
+    }
+
+    #[test]
+    fn the_error_is_a_small_part_of_the_age() {
+        const DAY: u64 = 864_000;
+        let mut history = OwnHistory::new();
+        (1..=DAY).for_each(|n| history.note(at(n), n));
+        assert_eq!(history.0.capacity(), MARKS_MAX);
+        for age in [0, 5, 50, 600, 36_000, DAY - 2] {
+            let (known, exact) = (history.published_before(at(DAY - age)), DAY - age - 1);
+            assert!(known <= exact && exact - known <= age / 8, "{known} for {exact}");
+        }
+    }
+
+    #[test]
+    fn answers_about_a_pause_are_exact() {
+        let mut history = OwnHistory::new();
+        (1..=1_000).for_each(|n| history.note(at(n), n));
+        (1_001..=5_000).for_each(|n| history.note(at(n + 1_000), n));
+        assert_eq!([1, 1_001, 2_001].map(|tenths| history.published_before(at(tenths))), [0, 1_000, 1_000]);
+    }
+}

@@ -10,7 +10,7 @@ use super::publish::payload_max;
 use super::repair::before_join::losses::report_lost;
 use super::repair::holes::Streams;
 use super::repair::missing::START_LOOKS_BACK;
-use super::spread::routes::{has_fixed_links, stream_pause_max};
+use super::spread::{has_fixed_links, stream_pause_max};
 use super::store::NewRumor;
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender, Setting, Timer};

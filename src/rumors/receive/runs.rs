@@ -17,7 +17,7 @@ use crate::rumors::Rumors;
 use crate::rumors::delivery::emit_rumor;
 use crate::rumors::origins::{Origin, Origins, SequenceWindow};
 use crate::rumors::publish::payload_max;
-use crate::rumors::spread::routes::{Route, has_fixed_links, stream_pause_max};
+use crate::rumors::spread::{Route, has_fixed_links, stream_pause_max};
 use crate::rumors::store::evict::may_be_renewed;
 use crate::rumors::store::{NewRumor, Room};
 use crate::types::{Class, Instant, NodeId, Span};
@@ -231,7 +231,7 @@ const ONE_ORIGIN_MIN: usize = 4;
 
 /// A received rumor that has qualified for processing in a batch.
 #[derive(Clone, Copy)]
-pub(in crate::rumors) struct Accepted<'a> {
+pub(crate) struct Accepted<'a> {
     pub rumor: &'a RumorView,
     /// The estimated time of its publication.
     pub published_at: Instant,
@@ -241,13 +241,13 @@ pub(in crate::rumors) struct Accepted<'a> {
 
 impl Accepted<'_> {
     /// Returns the number of hops that the rumor took to this node.
-    pub(in crate::rumors) const fn hops(&self) -> u8 {
+    pub(crate) const fn hops(&self) -> u8 {
         self.rumor.hops() + 1
     }
 }
 
 /// The conditions under which a rumor qualifies for a [`Run`].
-pub(in crate::rumors) struct Conditions {
+pub(crate) struct Conditions {
     class: Class,
     /// The estimated time at which the datagram was sent.
     sent_at: Instant,
@@ -261,7 +261,7 @@ pub(in crate::rumors) struct Conditions {
 
 impl Conditions {
     /// Returns the conditions for rumors of a class that are younger than `age_max`. Their datagram took `travel_time`.
-    pub(in crate::rumors) fn new(cx: &Context, class: Class, travel_time: Span, age_max: Span) -> Self {
+    pub(crate) fn new(cx: &Context, class: Class, travel_time: Span, age_max: Span) -> Self {
         Self {
             class,
             sent_at: cx.now() - travel_time,
@@ -295,7 +295,7 @@ impl Conditions {
 }
 
 /// Successive new rumors of one datagram that are processed as a batch.
-pub(in crate::rumors) struct Run<'a> {
+pub(crate) struct Run<'a> {
     pub rumors: ArrayVec<Accepted<'a>, RUN_MAX>,
     pub class: Class,
     /// The slot of the member that has sent the datagram.
@@ -308,17 +308,12 @@ pub(in crate::rumors) struct Run<'a> {
 
 impl<'a> Run<'a> {
     /// Creates an empty run for rumors from the member at the slot `sender`.
-    pub(in crate::rumors) const fn new(class: Class, sender: MemberSlot, travel_time: Span) -> Self {
+    pub(crate) const fn new(class: Class, sender: MemberSlot, travel_time: Span) -> Self {
         Self { rumors: ArrayVec::new_const(), class, sender, travel_time, has_one_origin: false }
     }
 
     /// Moves rumors into the run until one does not qualify, and marks them as received.
-    pub(in crate::rumors) fn accept(
-        &mut self,
-        conditions: &Conditions,
-        rumors: &mut RumorSection<'a>,
-        origins: &mut Origins,
-    ) {
+    fn accept(&mut self, conditions: &Conditions, rumors: &mut RumorSection<'a>, origins: &mut Origins) {
         self.has_one_origin = rumors.begins_with_one_origin(ONE_ORIGIN_MIN);
         if self.has_one_origin {
             self.accept_of_one_origin(conditions, rumors, origins);

@@ -15,7 +15,7 @@ const OBSOLETE_MAX: u32 = 256;
 impl Rumors {
     /// Adds digests to a datagram until at most `reserved` bytes of it remain free. Those that were sent least often
     /// come first.
-    pub(in crate::rumors) fn write_digests(
+    pub(crate) fn write_digests(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -63,12 +63,12 @@ impl Rumors {
     /// Whether this node sends digests of an origin. It does so while the origin is up, or while the last rumor of the
     /// origin is younger than the retention time. Later, some members may have forgotten which of the rumors they have
     /// received, and would request them again.
-    pub(in crate::rumors) fn sends_digests_of(&self, cx: &Context, members: &Members, origin: OriginSlot) -> bool {
+    pub(crate) fn sends_digests_of(&self, cx: &Context, members: &Members, origin: OriginSlot) -> bool {
         is_in_digests(cx, members, self.origins.get(origin))
     }
 
     /// Returns the digest of an origin.
-    pub(in crate::rumors) fn digest_of(&mut self, cx: &Context, origin: OriginSlot) -> Digest {
+    pub(crate) fn digest_of(&mut self, cx: &Context, origin: OriginSlot) -> Digest {
         update_supplied_after(cx, self.origins.get_mut(origin), origin, &self.store);
         digest_up_to(&self.origins, origin, self.origins.get(origin).window.complete())
     }

@@ -2,27 +2,27 @@
 //!
 //! Digests and the fingerprint cover an origin that has died, left or restarted only for the retention time. A member
 //! that is away for longer would never learn that it has missed rumors. So each node sends a page of its ends to a random
-//! member in [rounds](super::end_rounds). The receiver reports the rumors that it lacks as lost, and requests the next
+//! member in [rounds](super::ends). The receiver reports the rumors that it lacks as lost, and requests the next
 //! page if this one had news.
 //!
 //! The age of an end is no estimate, but a lower bound: the time since a node had the rumor, or heard of it. So a
 //! rumor that seems older than a member's join is older.
 
 use super::digests::digest_without_rumors;
-use crate::bounded::OriginSlot;
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
 use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest, RawRumorEnd};
-use crate::rumors::origins::{ENDS_MIN, Mark, PLAUSIBLE_AHEAD, Standing, Start, Step, is_instance_up};
+use crate::rumors::origins::{ENDS_MIN, Instance, Mark, Marks, PLAUSIBLE_AHEAD, Standing, Start, Step, is_instance_up};
 use crate::rumors::repair::before_join::losses::emit_lost;
-use crate::types::{DropReason, Instant, Phase, RumorId};
+use crate::types::{DropReason, Instant, Phase, RumorId, Span};
 use crate::wire::Writer;
 
 /// Counts the ends whose rumors this node has lost, until none has come for the retention time.
 #[derive(Debug, Default)]
-pub(in crate::rumors) struct LostEnds {
+pub(crate) struct LostEnds {
     count: usize,
     last_at: Instant,
 }
@@ -218,4 +218,84 @@ fn note_if_end_predates_join(
         rumors.origins.get_mut(origin).note_before_join(sequence);
     }
     is_old
+}
+
+/// After a member has come up, the ends are sent in this many rounds, one [`Members::settle_time`] apart. If all nodes
+/// do so, that member gets none with a probability of e^-12.
+const QUICK_ROUNDS: u8 = 12;
+/// The number of ends that fit into any datagram.
+const PAGE_MIN: usize = 40;
+
+/// The schedule of the rounds.
+#[derive(Debug, Default)]
+pub(crate) struct EndRounds {
+    /// The time of the next round. `None` while this node has no ends.
+    due: Option<Instant>,
+    /// The number of [`QUICK_ROUNDS`] that remain.
+    quick: u8,
+    /// Whether the last round has sent the newest ends. Quick rounds do so every other time.
+    was_newest: bool,
+    /// The end with which the other rounds go on, or `None` for the newest.
+    cursor: Option<Instance>,
+}
+
+impl EndRounds {
+    /// Returns the time of the next round.
+    pub const fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// Begins the [`QUICK_ROUNDS`]. Returns the time of the next round.
+    pub fn hasten(&mut self, now: Instant, settle: Span) -> Instant {
+        self.quick = QUICK_ROUNDS;
+        *self.due.insert(self.due.map_or(now + settle, |due| due.min(now + settle)))
+    }
+
+    /// Sends a page to a random member, if a round is due.
+    pub fn send_due(&mut self, cx: &mut Context, members: &Members, marks: &Marks) {
+        let now = cx.now();
+        if self.due.is_none_or(|due| now < due) {
+            return;
+        }
+        if !marks.has_ends() || !cx.params.rumor_digests {
+            self.due = None;
+            return;
+        }
+        let mut drawn = [MemberSlot::NONE; 1];
+        if cx.phase() == Phase::Joined && members.roster.sample_all(&mut cx.rng, &mut drawn, |_| true) > 0 {
+            let ends = Ends { first: RawEndsRequest::new(self.next_page(marks)), is_alone: false };
+            // If the outbox is full, a later round makes up for this one.
+            let _queued = cx.try_push(members.table.outgoing(drawn[0], ends.into()));
+        }
+        self.note_round(now, members.settle_time(), cx.params.rumor_retention);
+    }
+
+    fn next_page(&mut self, marks: &Marks) -> Option<Instance> {
+        self.was_newest = self.quick > 0 && !self.was_newest;
+        if self.was_newest {
+            return None;
+        }
+        let next = marks.ends_from(self.cursor).nth(PAGE_MIN).map(|mark| (mark.id, mark.boot));
+        core::mem::replace(&mut self.cursor, next)
+    }
+
+    fn note_round(&mut self, now: Instant, settle: Span, retention: Span) {
+        self.quick = self.quick.saturating_sub(1);
+        self.due = Some(now + if self.quick > 0 { settle } else { retention });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn twelve_quick_rounds_follow_a_newcomer() {
+        let (mut rounds, at) = (EndRounds::default(), |secs| Instant::ZERO + Span::secs(secs));
+        assert_eq!([1, 9].map(|secs| rounds.hasten(at(0), Span::secs(secs))), [at(1); 2], "an earlier round stays");
+        for (now, next) in (1..12).map(|secs| (secs, secs + 1)).chain([(12, 72), (72, 132)]) {
+            rounds.note_round(at(now), Span::secs(1), Span::secs(60));
+            assert_eq!(rounds.due(), Some(at(next)), "after the round at {now} s");
+        }
+    }
 }

@@ -9,7 +9,7 @@
 
 use arrayvec::ArrayVec;
 
-use super::limits::RUNS_MAX;
+use super::RUNS_MAX;
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
@@ -73,7 +73,7 @@ impl Hole {
 
 /// The tables that [`Holes`] reads.
 #[derive(Clone, Copy)]
-pub(in crate::rumors) struct Streams<'a> {
+pub(crate) struct Streams<'a> {
     pub members: &'a Members,
     pub origins: &'a Origins,
     pub store: &'a RumorStore,
@@ -105,7 +105,7 @@ impl Streams<'_> {
 
 /// The holes that this node is requesting, and their retry budget.
 #[derive(Debug)]
-pub(in crate::rumors) struct Holes {
+pub(crate) struct Holes {
     list: Box<ArrayVec<Hole, HOLES_MAX>>,
     budget: RetryBudget,
 }

@@ -2,10 +2,9 @@
 
 use core::num::NonZeroU64;
 
-use super::before_join::awaits_start;
-use super::before_join::requests::ask_for_start;
+use super::before_join::{ask_for_start, awaits_start};
 use super::holes::Streams;
-use super::limits::{RUNS_MAX, waits_for};
+use super::{RUNS_MAX, waits_for};
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::RumorStart;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
@@ -251,7 +250,7 @@ impl Rumors {
 
     /// Takes a step of giving up the missing rumors of an origin, and reports them as lost. The rest of the gap counts as
     /// expired, so the next check of the origin goes on.
-    pub(in crate::rumors) fn give_up(&mut self, cx: &mut Context, members: &Members, step: Step) {
+    pub(crate) fn give_up(&mut self, cx: &mut Context, members: &Members, step: Step) {
         let Step { origin, end, to } = step;
         self.before_join.lose_missing(cx, &mut self.origins, origin, end);
         let record = self.origins.get_mut(origin);
@@ -271,7 +270,7 @@ impl Rumors {
 
     /// Skips the missing rumors of an origin up to a sequence number. They were published before this node became a
     /// member, so they are not reported as lost.
-    pub(in crate::rumors) fn skip_earlier_rumors(&mut self, cx: &mut Context, origin: OriginSlot, to: u64) {
+    pub(crate) fn skip_earlier_rumors(&mut self, cx: &mut Context, origin: OriginSlot, to: u64) {
         let (record, bits) = self.origins.with_bits(origin);
         if to <= record.window.complete() {
             return;
@@ -286,7 +285,7 @@ impl Rumors {
 
     /// Must be called whenever the set of received or missing rumors of an origin changes. Updates the origin's share
     /// of the fingerprint, its first gap, and the time of its next check for missing rumors.
-    pub(in crate::rumors) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot) {
+    pub(crate) fn note_origin_change(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot) {
         let now = cx.now();
         let settle = members.settle_time();
         let interval = cx.params.gossip_interval;
@@ -479,4 +478,4 @@ fn suppliable_after(digest: &Digest, base: u64) -> u64 {
 
 /// When a node that has just joined learns of an origin, it also looks for this many earlier rumors. Some of them may
 /// have been published after it joined.
-pub(in crate::rumors) const START_LOOKS_BACK: u64 = 64;
+pub(crate) const START_LOOKS_BACK: u64 = 64;

@@ -22,7 +22,7 @@ impl Rumors {
     /// or those up to its mark.
     ///
     /// Returns `None` if no room can be made at the moment. A later digest or end then shows the origin again.
-    pub(in crate::rumors) fn add_origin(
+    pub(crate) fn add_origin(
         &mut self,
         cx: &mut Context,
         members: &Members,

@@ -2,7 +2,7 @@
 
 use core::mem::discriminant;
 
-use super::limits::RUNS_MAX;
+use super::RUNS_MAX;
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;

@@ -64,7 +64,7 @@ impl RumorWalk {
 
 /// The walk in progress, and the times at which a peer's differing fingerprint may start the next one.
 #[derive(Debug)]
-pub(in crate::rumors) struct Walks {
+pub(crate) struct Walks {
     walk: Option<RumorWalk>,
     lottery: RepairLottery,
     not_before: Instant,

@@ -5,14 +5,14 @@ use core::ops::ControlFlow;
 
 use arrayvec::ArrayVec;
 
-use super::routes::has_fixed_links;
+use super::has_fixed_links;
 use crate::bounded::MemberSlot;
 use crate::config::DEGREE_MAX;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::origins::Origin;
-use crate::types::{Class, Instant, NodeId, Part, RumorId};
+use crate::types::{BootId, Class, Instant, NodeId, Part, RumorId};
 use crate::wire::{Kind, RawRumor, Rumor, SECTION_HEADER, Writer};
 
 /// While a rate limit blocks eager push, the node retries this many times in a gossip interval.
@@ -275,7 +275,7 @@ impl Rumors {
     /// Returns a retained rumor in its wire form. With `asks`, the receiver sends feedback if it already had the rumor.
     // Inlining saves a seventh of the instructions of `copies` in `benches/instructions.rs`.
     #[inline(always)]
-    pub(in crate::rumors) fn wire_rumor(&self, now: Instant, index: u32, asks: bool) -> Rumor<'_> {
+    pub(crate) fn wire_rumor(&self, now: Instant, index: u32, asks: bool) -> Rumor<'_> {
         let entry = self.store.get(index);
         let origin = self.origins.get(entry.origin);
         Rumor {
@@ -338,5 +338,55 @@ impl Rumors {
             debug_assert!(false, "rumors that are too long were skipped");
             self.push_queue.advance(1);
         }
+    }
+}
+
+/// The number of peers that are remembered. A node forwards rumors to fewer peers than this.
+const PEERS: usize = 128;
+
+/// The peers that have said how many event loops they have.
+///
+/// This is a direct-mapped cache, indexed by boot id. After a collision, rumors for the displaced peer go to its first
+/// event loop, which passes them on and announces the number of loops again.
+#[derive(Debug)]
+pub struct PeerLoops {
+    /// The highest number of event loops that any peer has announced.
+    most: u8,
+    peers: [(BootId, u8); PEERS],
+}
+
+impl PeerLoops {
+    /// Creates an empty list: all peers count as having one event loop.
+    pub const fn new() -> Self {
+        Self { most: 1, peers: [(BootId::from_u64(0), 1); PEERS] }
+    }
+
+    /// Notes how many event loops an instance of a peer has.
+    pub fn note(&mut self, boot: BootId, loops: u8) {
+        self.most = self.most.max(loops);
+        self.peers[boot.as_u64() as usize % PEERS] = (boot, loops);
+    }
+
+    /// Returns the number of event loops of a peer, as far as it is known.
+    pub fn get(&self, boot: BootId) -> u8 {
+        let (peer, loops) = self.peers[boot.as_u64() as usize % PEERS];
+        if peer == boot { loops } else { 1 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_peer_may_replace_an_earlier_one() {
+        let [a, b, c] = [5, 5 + PEERS as u64, 6].map(BootId::from_u64);
+        let mut loops = PeerLoops::new();
+        loops.note(a, 1);
+        loops.note(a, 4);
+        loops.note(c, 2);
+        assert_eq!((loops.get(a), loops.get(b), loops.get(c)), (4, 1, 2));
+        loops.note(b, 3);
+        assert_eq!((loops.get(a), loops.get(b), loops.get(c)), (1, 3, 2));
     }
 }

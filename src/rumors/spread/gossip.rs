@@ -173,13 +173,7 @@ impl Rumors {
     }
 
     /// Notes a received duplicate. If it is an urgent rumor in the gossip queue, it counts as one of this node's sends.
-    pub(in crate::rumors) fn note_duplicate(
-        &mut self,
-        cx: &mut Context,
-        origin: OriginSlot,
-        sequence: u64,
-        class: Class,
-    ) {
+    pub(crate) fn note_duplicate(&mut self, cx: &mut Context, origin: OriginSlot, sequence: u64, class: Class) {
         if self.gossip_queue.waiting(Class::Urgent as usize) > 0 && class == Class::Urgent {
             self.count_as_sent(cx, origin, sequence);
         }
@@ -196,7 +190,7 @@ impl Rumors {
     }
 
     /// Returns the maximum number of times that a rumor or a digest is sent in gossip rounds.
-    pub(in crate::rumors) fn rumor_sends(&self, cx: &Context, members: &Members) -> u32 {
+    pub(crate) fn rumor_sends(&self, cx: &Context, members: &Members) -> u32 {
         let derived = members.timing.sends;
         let sends = match cx.params.sends {
             Sends::Derived => derived,
@@ -207,7 +201,7 @@ impl Rumors {
     }
 
     /// Notes feedback that a rumor from this node was a duplicate. The stopping rule may then remove it from the queue.
-    pub(in crate::rumors) fn note_redundant_send(&mut self, cx: &mut Context, origin: OriginSlot, sequence: u64) {
+    pub(crate) fn note_redundant_send(&mut self, cx: &mut Context, origin: OriginSlot, sequence: u64) {
         let found = self.store.find(origin, sequence);
         let Some(index) = found.filter(|index| self.gossip_queue.status(*index).is_some()) else { return };
         let (rule, rng) = (cx.params.rumor_rule, &mut cx.rng);

@@ -27,13 +27,13 @@ const QUIET_PART: u32 = 64;
 const RESERVE_PART: u32 = 25;
 
 /// Returns the pause in a stream after which its end is shown. No timeout of a request is shorter.
-pub(in crate::rumors) fn quiet_time(cx: &Context) -> Span {
+pub(crate) fn quiet_time(cx: &Context) -> Span {
     cx.params.gossip_interval / QUIET_PART
 }
 
 /// The urgent streams that this node has just forwarded.
 #[derive(Debug, Default)]
-pub(in crate::rumors) struct Tails {
+pub(crate) struct Tails {
     /// The origins whose [`Origin::probes_left`] is not 0.
     waiting: ArrayVec<OriginSlot, STREAMS_MAX>,
     /// The origins that the probes in the outbox show.

@@ -63,7 +63,7 @@ fn cancel_push(cx: &mut Context, rumors: &mut Rumors, index: u32) {
 
 impl Rumors {
     /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
-    pub(in crate::rumors) fn evict_for(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
+    pub(crate) fn evict_for(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
         match self.room_after_quick_eviction(len) {
             Some(room) => room,
             None => self.evict_slowly(cx, members, len),
@@ -83,7 +83,7 @@ impl Rumors {
 
     /// Returns the room for a payload of `len` bytes, if that takes at most one eviction. Never evicts a rumor that
     /// still waits to be delivered or sent.
-    pub(in crate::rumors) fn room_after_quick_eviction(&mut self, len: usize) -> Option<Room> {
+    pub(crate) fn room_after_quick_eviction(&mut self, len: usize) -> Option<Room> {
         if let Some(room) = self.store.room_for(len) {
             return Some(room);
         }
@@ -99,7 +99,7 @@ impl Rumors {
     }
 
     /// Removes the oldest rumor from the store. If it was held back for in-order delivery, it is given up.
-    pub(in crate::rumors) fn evict_rumor(&mut self, cx: &mut Context, members: &Members) {
+    pub(crate) fn evict_rumor(&mut self, cx: &mut Context, members: &Members) {
         let Some((index, entry)) = self.store.oldest() else { return };
         let (origin, sequence, held) = (entry.origin, entry.sequence, entry.held);
         if held {
