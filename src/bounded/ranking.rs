@@ -43,7 +43,8 @@ impl<K: Copy + Ord, S: Slot> Ranking<K, S> {
 
     /// Returns the key of a slot. A slot beyond the capacity has none.
     pub fn get(&self, slot: S) -> Option<K> {
-        self.keys.get(slot.to_number() as usize).copied().filter(|_| self.slots.contains(slot))
+        let key = *self.keys.get(slot.to_number() as usize)?;
+        self.slots.contains(slot).then_some(key)
     }
 
     /// Returns a slot that has this key.
@@ -144,7 +145,9 @@ impl<K: Copy + Ord, S: Slot> Ranking<K, S> {
             places[side] = (at, 1 - side);
             at = self.link(places[side]);
         }
-        places.into_iter().for_each(|place| self.attach(place, 0));
+        for place in places {
+            self.attach(place, 0);
+        }
     }
 
     /// Returns the side of `other` on which a node belongs. Equal keys are in the order of their slots.

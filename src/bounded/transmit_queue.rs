@@ -202,7 +202,7 @@ impl<const CLASSES: usize, S: Slot> TransmitQueue<CLASSES, S> {
         debug_assert!(sends_max <= TRANSMISSIONS_MAX);
         while let Some((_, sends)) = self.least_sent(class) {
             let mut refused = None;
-            self.send_while((class, sends), (sends + 1 < sends_max).then_some((class, sends + 1)), |slot| {
+            self.send_while(class, sends, (sends + 1 < sends_max).then_some((class, sends + 1)), |slot| {
                 let offer = send(slot);
                 if offer != Offer::Sent {
                     refused = Some((slot, offer));
@@ -217,11 +217,12 @@ impl<const CLASSES: usize, S: Slot> TransmitQueue<CLASSES, S> {
         }
     }
 
-    /// Offers the items with the [status](TransmitQueue::status) `from` to `send`, until it returns `false` or an item is
-    /// already in the burst. The sent items are added to the burst. They get the status `to`, or leave the queue if that is
-    /// `None`. They move in one step, which is faster than [`TransmitQueue::put`] for each.
-    pub fn send_while(&mut self, from: (usize, u32), to: Option<(usize, u32)>, mut send: impl FnMut(S) -> bool) {
-        let ((class, sends), in_burst) = (from, &mut *self.in_burst);
+    /// Offers the items of a class that were sent `sends` times to `send`, until it returns `false` or an item is
+    /// already in the burst. The sent items are added to the burst. They get the [status](TransmitQueue::status) `to`,
+    /// or leave the queue if that is `None`. They move in one step, which is faster than [`TransmitQueue::put`] for
+    /// each.
+    pub fn send_while(&mut self, class: usize, sends: u32, to: Option<(usize, u32)>, mut send: impl FnMut(S) -> bool) {
+        let in_burst = &mut *self.in_burst;
         let mut noted = self.burst.get_mut(self.burst_len as usize..).unwrap_or_default().iter_mut();
         let sent = self.lists.move_while(list(class, sends), to.map(|(class, sends)| list(class, sends)), |slot| {
             let (word, bit) = (&mut in_burst[slot as usize / 64], 1 << (slot % 64));

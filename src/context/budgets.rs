@@ -4,12 +4,10 @@
 use core::hash::Hasher;
 use core::net::{IpAddr, SocketAddr};
 
-use siphasher::sip::SipHasher24;
-
 use super::Context;
 use crate::bounded::TokenBucket;
 use crate::config::Params;
-use crate::types::{Instant, Span};
+use crate::types::{HashKey, Instant, Span};
 
 /// The minimum rate per second of the budgets for acks to non-members and for data from non-members, whatever the
 /// configuration says. A new member pings, writes keys and publishes rumors before all members know it.
@@ -50,7 +48,7 @@ pub(crate) fn tenth_at_once(rate: u32) -> TokenBucket {
 }
 
 impl Budgets {
-    pub(super) fn new(p: &Params, secret: (u64, u64)) -> Self {
+    pub(super) fn new(p: &Params, secret: HashKey) -> Self {
         assert!(p.bytes_per_second as usize / 10 >= p.max_datagram, "a burst has room for the longest datagram");
         // The burst size of the limits on datagrams and bytes is a fifth of their rate per second.
         Self {
@@ -68,7 +66,7 @@ impl Budgets {
 
 impl Context {
     /// Replaces the hash key of the [`StrangerBudget`]s, and resets all budgets.
-    pub(crate) fn set_secret(&mut self, secret: (u64, u64)) {
+    pub(crate) fn set_secret(&mut self, secret: HashKey) {
         self.budgets = Budgets::new(&self.params, secret);
     }
 
@@ -161,7 +159,7 @@ pub struct StrangerBudget {
 impl StrangerBudget {
     /// Creates a budget of `per_second` answers. `secret` keys the hash, so that nobody can find out which networks
     /// share a counter. The cookies may use the same key, because their hash inputs are longer.
-    pub fn new(per_second: u32, secret: (u64, u64)) -> Self {
+    pub fn new(per_second: u32, secret: HashKey) -> Self {
         // The burst size is a tenth of the rate per second.
         let burst = (per_second / 10).max(8);
         let networks = Networks {
@@ -195,7 +193,7 @@ impl StrangerBudget {
 /// The recent use by each network, in a table of fixed size. Networks whose hashes are equal share a counter.
 #[derive(Debug)]
 struct Networks {
-    secret: (u64, u64),
+    secret: HashKey,
     /// The time that one answer costs a network: the inverse of its guaranteed rate.
     per_answer: Span,
     /// The burst allowance: how far `used_until` may lie in the future.
@@ -224,7 +222,7 @@ impl Networks {
     /// Returns the two counter indexes for the network of an address: its /24 (IPv4) or /48 (IPv6). These are the
     /// longest prefixes that providers route, so an attacker seldom has many of them.
     fn counters_of(&self, addr: IpAddr) -> [usize; 2] {
-        let mut hash = SipHasher24::new_with_keys(self.secret.0, self.secret.1);
+        let mut hash = self.secret.hasher();
         match addr.to_canonical() {
             IpAddr::V4(ip) => hash.write(&ip.octets()[..3]),
             IpAddr::V6(ip) => hash.write(&ip.octets()[..6]),
@@ -238,7 +236,7 @@ impl Networks {
 mod tests {
     use super::*;
 
-    const SECRET: (u64, u64) = (1, 2);
+    const SECRET: HashKey = HashKey(1 << 64 | 2);
 
     fn host(network: u8, host: u8) -> IpAddr {
         [10, 0, network, host].into()

@@ -150,22 +150,22 @@ impl Differences {
         pause: Span,
     ) {
         let at = self.find(kind, peer);
-        // After a change, the wait goes on doubling from its bound. Otherwise one lost comparison could cost an hour.
-        let counted = |last: &mut Comparison| {
-            if last.fingerprints.merge(&fingerprints) {
-                last.fruitless
-            } else {
-                last.fruitless.min(DOUBLINGS_AFTER_CHANGE)
+        let fruitless_before = match at.map(|at| self.0[at]) {
+            None => 0,
+            Some(mut last) => {
+                let is_unchanged = last.fingerprints.merge(&fingerprints);
+                // After a change, the wait goes on doubling from its bound. Otherwise one lost comparison could cost an
+                // hour.
+                if is_unchanged { last.fruitless } else { last.fruitless.min(DOUBLINGS_AFTER_CHANGE) }
             }
         };
-        let fruitless = at.map_or(0, |at| counted(&mut self.0[at])).saturating_add(1);
         let comparison = Comparison {
             kind,
             peer: (peer.0, peer.1.tag()),
             fingerprints,
             compared_at: now,
             pause: pause.max(Span::nanos(1)),
-            fruitless,
+            fruitless: fruitless_before.saturating_add(1),
         };
         match at {
             Some(at) => self.0[at] = comparison,

@@ -56,9 +56,9 @@ impl Division {
     }
 
     /// Returns the fingerprints (members, replicated state) for a datagram's header. An event loop that handles only
-    /// rumors returns its copy of the main loop's fingerprints instead of `own`.
-    pub(crate) const fn fingerprints(&self, own: (u64, u64)) -> (u64, u64) {
-        if self.only_rumors { self.fingerprints } else { own }
+    /// rumors returns its copy of the main loop's fingerprints instead of its own.
+    pub(crate) const fn fingerprints(&self, own_members: u64, own_state: u64) -> (u64, u64) {
+        if self.only_rumors { self.fingerprints } else { (own_members, own_state) }
     }
 }
 

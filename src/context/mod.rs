@@ -33,7 +33,7 @@ use crate::config::{DEGREE_MAX, Limits, Params};
 use crate::events::{Event, Notice};
 use crate::life::Life;
 use crate::measure::{Counters, Histogram, NodeHistograms, Refused};
-use crate::types::{BootId, ClusterKey, Instant, Name, NodeId, Phase, Rng, Span};
+use crate::types::{BootId, ClusterKey, HashKey, Instant, Name, NodeId, Phase, Rng, Span};
 use budgets::{Budgets, StrangerBudget};
 use differences::Differences;
 use read_only::ReadOnly;
@@ -102,7 +102,7 @@ pub(crate) struct Me {
 
 impl Context {
     /// Creates the context and the tokens for write access to it. `secret` is a random key for keyed hashes.
-    pub(crate) fn new(params: Arc<Params>, me: Me, rng: Rng, secret: (u64, u64)) -> (Self, NodeAccess, PhaseAccess) {
+    pub(crate) fn new(params: Arc<Params>, me: Me, rng: Rng, secret: HashKey) -> (Self, NodeAccess, PhaseAccess) {
         let limits = &params.limits;
         let timer_keys = TimerKeys::new(limits);
         let cx = Self {

@@ -102,9 +102,9 @@ impl Context {
 
     /// Reports that a new member or rumor publisher was refused because a capacity is exhausted. Emits at most one
     /// event in a probe interval, and returns whether it did.
-    pub(crate) fn report_full(&mut self, (refused, name): Named, capacity: Capacity, (used, max): (u32, u32)) -> bool {
-        let now = self.now;
-        self.report_too_small(capacity.into(), (refused, name), u64::from(used) + 1);
+    pub(crate) fn report_full(&mut self, newcomer: Named, capacity: Capacity, used: u32, max: u32) -> bool {
+        let (now, (refused, _)) = (self.now, newcomer);
+        self.report_too_small(capacity.into(), newcomer, u64::from(used) + 1);
         let is_due = self.table_full_at.is_none_or(|at| now.since(at) >= self.params.probe_interval);
         if is_due {
             self.table_full_at = Some(now);

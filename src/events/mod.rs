@@ -251,7 +251,7 @@ mod forms {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JoinRefusal {
     /// The member that was asked has no free slot in its table, or its program [refuses](crate::Params::with_admit)
-    /// this node. In that case there is also a [`Notice::NotAdmitted`](crate::Notice::NotAdmitted).
+    /// this node. In that case there is also a [`Notice::NotAdmitted`].
     Full,
     /// A live node has the same name, and keeps it: it is a member already, or has run for longer.
     NameTaken,

@@ -294,22 +294,24 @@ counters! {
 impl fmt::Debug for Counters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut fields = f.debug_struct("Counters");
-        let mut print = |prefix: &str, name: &str, count: u64| {
-            if count > 0 {
-                fields.field(&[prefix, name].concat(), &count);
-            }
-        };
         for (name, count) in self.named() {
-            print("", name, count);
+            print_count(&mut fields, "", name, count);
         }
         for reason in DropReason::ALL {
-            print("dropped.", reason.name(), self.dropped(*reason));
+            print_count(&mut fields, "dropped.", reason.name(), self.dropped(*reason));
         }
         for kind in Kind::ALL {
-            print("received.", kind.name(), self.received(*kind));
-            print("sent.", kind.name(), self.sent(*kind));
+            print_count(&mut fields, "received.", kind.name(), self.received(*kind));
+            print_count(&mut fields, "sent.", kind.name(), self.sent(*kind));
         }
         fields.finish_non_exhaustive()
+    }
+}
+
+/// Prints a counter, unless it is zero.
+fn print_count(fields: &mut fmt::DebugStruct<'_, '_>, prefix: &str, name: &str, count: u64) {
+    if count > 0 {
+        fields.field(&[prefix, name].concat(), &count);
     }
 }
 
@@ -317,9 +319,14 @@ impl AddAssign<&Self> for Counters {
     /// Adds the counters of another node, or of another run of the same node.
     fn add_assign(&mut self, other: &Self) {
         self.add_named(other);
-        let add = |to: &mut [u64], from: &[u64]| to.iter_mut().zip(from).for_each(|(to, from)| *to += from);
-        add(&mut self.dropped, &other.dropped);
-        add(self.kinds.as_flattened_mut(), other.kinds.as_flattened());
+        add_each(&mut self.dropped, &other.dropped);
+        add_each(self.kinds.as_flattened_mut(), other.kinds.as_flattened());
+    }
+}
+
+fn add_each(sums: &mut [u64], counts: &[u64]) {
+    for (sum, count) in sums.iter_mut().zip(counts) {
+        *sum += count;
     }
 }
 
@@ -369,7 +376,7 @@ impl Counters {
     }
 }
 
-/// The numbers of requests that a node has refused to certain senders since its start. [`Counters`](crate::Counters) has everything else that it
+/// The numbers of requests that a node has refused to certain senders since its start. [`Counters`] has everything else that it
 /// refuses. Later versions may add fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]

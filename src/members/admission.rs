@@ -294,7 +294,7 @@ impl Admission {
     /// have none. Asks again if in doubt.
     pub(super) fn evaluate(&mut self, cx: &mut Context, table: &Table, roster: &Roster) -> bool {
         let most_refuse = self.check.refused > self.check.admitted;
-        if let (Some(refused_by), true) = (self.check.refused_by, most_refuse) {
+        if most_refuse && let Some(refused_by) = self.check.refused_by {
             self.giving_up = GivingUp::Leaving { refused_by };
             if let Some(by) = self.check.not_admitted_by {
                 self.was_refused = true;

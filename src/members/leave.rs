@@ -195,11 +195,13 @@ impl Members {
 
     /// Writes off the missing members that a majority has outlived, and notes if this node sees no majority.
     pub(crate) fn call_roll(&mut self, cx: &mut Context) {
-        let (up, times) = (self.topology().reachable_count(), (cx.now(), cx.params.down_retention));
+        let (up, retention) = (self.topology().reachable_count(), cx.params.down_retention);
         if self.missing.outnumber(up) {
             self.join.names.rank.note_minority(cx.now());
         }
-        if let Some((since, _)) = self.missing.open_roll_call(times, up, |id| self.table.find(id).is_some()) {
+        if let Some((since, _)) =
+            self.missing.open_roll_call(cx.now(), retention, up, |id| self.table.find(id).is_some())
+        {
             Sweep::RollCall { since, heard: 1, up_before: up }.begin(cx, self);
         }
     }

@@ -12,7 +12,7 @@
 //! - A member is *up* if it is alive or suspected, and *down* if it is dead or has left.
 //! - A *claim* states a member's state and incarnation. A *profile* is a claim with address, name, zone and tags.
 //! - The *settle time* is the time in which an update reaches all members: [`Members::settle_time`].
-//! - Members are *near* or *far*, depending on their [zones](zones).
+//! - Members are *near* or *far*, depending on their [zones].
 
 pub(crate) mod absences;
 pub(crate) mod admission;
@@ -40,7 +40,7 @@ pub use zones::zone::{ZoneTraffic, ZoneView};
 use crate::bounded::{MemberSlot, SlotSet};
 use crate::config::Params;
 use crate::context::{Context, PhaseAccess};
-use crate::types::{Instant, Phase, Span};
+use crate::types::{HashKey, Instant, Phase, Span};
 use absences::Absences;
 use admission::{Admission, Refusals};
 use join::Joining;
@@ -134,7 +134,7 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    pub(crate) fn new(cx: &Context, phase_access: PhaseAccess, first_sequence: u32, secret: (u64, u64)) -> Self {
+    pub(crate) fn new(cx: &Context, phase_access: PhaseAccess, first_sequence: u32, secret: HashKey) -> Self {
         let (params, limits, now) = (&cx.params, &cx.params.limits, cx.now());
         let members = limits.members as usize;
         Self {

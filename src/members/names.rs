@@ -1,6 +1,6 @@
 //! Keeps track of the other instances with this node's name: the earlier ones, and a *namesake* that is alive.
 //!
-//! Of two namesakes, one gives the name up, and both report it. Between two members, their [ranks](rank) decide. A
+//! Of two namesakes, one gives the name up, and both report it. Between two members, their [ranks](Rank) decide. A
 //! member that hears of a namesake asks it first, and raises its generation only if it wins or gets no answer. So the
 //! loser never displaces the winner in the tables.
 
@@ -101,7 +101,10 @@ impl Names {
 
     /// While joining, notes the instance and incarnation that the cookie's sender holds under this node's name.
     pub fn note_held_by(&mut self, cx: &mut Context, table: &Table, cookie: &Cookie) {
-        let (Some(held), Phase::Joining) = (cookie.held, cx.phase()) else { return };
+        if cx.phase() != Phase::Joining {
+            return;
+        }
+        let Some(held) = cookie.held else { return };
         self.note_held(cx, held.incarnation);
         if held.boot != Held::NO_BOOT {
             self.predecessors.note(cx, held.boot.short());

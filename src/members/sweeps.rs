@@ -111,13 +111,15 @@ impl Sweep {
         if self == Self::RetryZones && rest.is_empty() && members.zones.take_new_room() {
             members.sweeps.unfinished[self.place()] = Some((self, 0));
         }
-        if let (Self::RollCall { since, heard, up_before }, true) = (self, rest.is_empty()) {
+        if rest.is_empty()
+            && let Self::RollCall { since, heard, up_before } = self
+        {
             let (up, table) = (members.topology().reachable_count(), &members.table);
             // Members may have gone since they were counted, and another roll call may have begun.
             let heard_after = |at| if at == since { heard.saturating_sub(up_before.saturating_sub(up)) } else { 0 };
             members
                 .missing
-                .call_roll((cx.now(), cx.params.down_retention), up, heard_after, |id| table.find(id).is_some());
+                .call_roll(cx.now(), cx.params.down_retention, up, heard_after, |id| table.find(id).is_some());
         }
         if !members.sweeps.is_idle() {
             members.sweeps.wake(cx);

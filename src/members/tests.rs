@@ -10,7 +10,7 @@ use crate::members::Members;
 use crate::members::table::{LOCAL_SLOT, Roster, Table};
 use crate::members::updates::apply::UpdateSource;
 use crate::members::zones::{Topology, Zones};
-use crate::types::{BootId, ClusterKey, Incarnation, Instant, Name, NodeId, Phase, Rng, Span};
+use crate::types::{BootId, ClusterKey, HashKey, Incarnation, Instant, Name, NodeId, Phase, Rng, Span};
 use crate::wire::{Claim, Cookie, Profile, SeedStatus, State};
 
 /// Returns the time `ms` milliseconds after the start.
@@ -62,9 +62,9 @@ pub fn lone_node(limits: &Limits, now: Instant) -> (Context, Members) {
 fn alone_with(params: Params, now: Instant) -> (Context, Members) {
     let me = Me { id: NodeId::from_name("n"), ..*Fixture::new(Phase::Joined, 0).cx.me };
     let identity = Identity { name: me.name, cluster: "", addr: addr(0), boot: me.boot, zone: "", tags: &[] };
-    let (mut cx, access, phase) = Context::new(Arc::new(params), me, Rng::from_seed(1), (1, 2));
+    let (mut cx, access, phase) = Context::new(Arc::new(params), me, Rng::from_seed(1), HashKey(1 << 64 | 2));
     cx.set_now(&access, now);
-    let mut members = Members::new(&cx, phase, 0, (1, 2));
+    let mut members = Members::new(&cx, phase, 0, HashKey(1 << 64 | 2));
     members.add_self(&mut cx, &identity).expect("valid");
     members.set_phase(&mut cx, Phase::Joined);
     (cx, members)
@@ -135,7 +135,7 @@ impl Fixture {
         }
         let (name, cluster) = (Name::new("n").expect("a name"), ClusterKey::from_label(""));
         let me = Me { name, started_at: at(0), id: id(0), boot: boot(0), cluster, counter: 0, also_accepted: None };
-        let (mut cx, access, mut phase_access) = Context::new(params, me, Rng::from_seed(1), (1, 2));
+        let (mut cx, access, mut phase_access) = Context::new(params, me, Rng::from_seed(1), HashKey(1 << 64 | 2));
         cx.set_phase(&mut phase_access, phase);
         Self { cx, table, roster, zones: Zones::new(slots), access }
     }

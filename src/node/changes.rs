@@ -88,7 +88,9 @@ impl Node {
             MembershipChange::Down(id) | MembershipChange::Forgotten(id, _) => Some(id),
             MembershipChange::Raised(_) | MembershipChange::Replaced(..) => None,
         };
-        id.into_iter().for_each(|id| self.rumors.origin_up_or_down(&mut self.cx, &self.members, id));
+        if let Some(id) = id {
+            self.rumors.origin_up_or_down(&mut self.cx, &self.members, id);
+        }
     }
 
     /// Carries out the membership changes that the replicated state has requested, such as the end of joining.

@@ -38,7 +38,7 @@ use crate::questions::Questions;
 use crate::rumors::{Closing, Order, Publication, Rumors};
 use crate::seal::SealDrops;
 use crate::state::{SharedWrite, Stamp, States, Write};
-use crate::types::{ClusterKey, ConfigError, Instant, NodeId, Phase, Refusal, Rng, Span, Topic};
+use crate::types::{ClusterKey, ConfigError, HashKey, Instant, NodeId, Phase, Refusal, Rng, Span, Topic};
 use snapshots::Snapshots;
 use transmit::RecentReceivers;
 
@@ -221,7 +221,7 @@ impl Node {
             also_accepted: params.accepted_cluster,
         };
         let first_sequence = rng.next_u32();
-        let secret = (rng.next_u64(), rng.next_u64());
+        let secret = HashKey::random(&mut rng);
         let (cx, access, phase_access) = Context::new(params, me, rng, secret);
         let (params, limits) = (&cx.params, &cx.params.limits);
         let mut node = Self {
@@ -260,7 +260,7 @@ impl Node {
     /// can direct answers to a forged address. So a node that joins without a secret reports [`Notice::SecretMissing`].
     pub fn set_secret(&mut self, secret: u128) {
         self.reminders.note_secret();
-        let secret = ((secret >> 64) as u64, secret as u64);
+        let secret = HashKey(secret);
         self.members.join.cookies = CookieIssuer::new(secret);
         self.cx.set_secret(secret);
     }
@@ -464,7 +464,7 @@ impl Reminders {
 
     /// Returns the time at which a tick is needed. An idle node has no timer, so its loop would sleep for ever.
     fn due(&self, cx: &Context) -> Option<Instant> {
-        self.join_by.filter(|_| cx.phase() == Phase::Idle)
+        if cx.phase() == Phase::Idle { self.join_by } else { None }
     }
 
     fn on_tick(&mut self, cx: &mut Context) {

@@ -51,16 +51,16 @@ impl Node {
         let (cluster, receiver) = self.accept_header(from, &datagram, room)?;
         let (mut sender, counter) = self.members.identify(&mut self.cx, from, &datagram)?;
         let binding = Binding { cluster, sender: sender.boot, receiver, counter_high: (counter >> 32) as u32 };
-        let opened = self.members.open(&mut self.cx, &datagram, (&sender, counter, &binding), room, check_one);
-        if let (Err(Dropped::For(DropReason::Corrupt) | Dropped::Seal(SealDrop::Forged)), Some(slot)) =
-            (&opened, sender.slot)
+        let opened = self.members.open(&mut self.cx, &datagram, &sender, &binding, room, check_one);
+        if matches!(opened, Err(Dropped::For(DropReason::Corrupt) | Dropped::Seal(SealDrop::Forged)))
+            && let Some(slot) = sender.slot
             && self.members.table.get(slot).may_have_outrun_counter(self.cx.now(), self.cx.params.probe_interval)
         {
             // The member has heard as little of this node, so it may be unable to verify the whois.
             self.members.introduce_to(&mut self.cx, slot);
         }
         let Some(sections) = opened? else { return Ok(()) };
-        self.members.admit_sender(&mut self.cx, &datagram, (&sender, counter), sections)?;
+        self.members.admit_sender(&mut self.cx, &datagram, &sender, counter, sections)?;
         let is_fast = self.dispatch(&datagram, &mut sender, sections);
         // Repairs and probes are paced for a few datagrams a second from a neighbour, so fast pings take no part in them.
         if !is_fast {
@@ -178,7 +178,7 @@ impl Node {
         let mut seen = Seen { via: UpdateSource::Gossip { from: sender.slot }, is_page: false, is_fast: false };
         let mut has_extensions = false;
         for section in sections {
-            if let (true, Some(kind)) = (counts, section.kind()) {
+            if counts && let Some(kind) = section.kind() {
                 self.cx.counters.received_one(kind);
             }
             let processed = self.on_section(&sender, &section, &mut seen);
@@ -361,7 +361,10 @@ impl Node {
     /// Applies a peer's anti-entropy listing: one claim for each member in a range of ids. Requests the full records
     /// (profiles) that this node lacks, and sends those that the peer lacks.
     fn on_listing(&mut self, sender: Sender, listing: &Listing<'_>) {
-        let (Some(slot), Phase::Joined) = (sender.slot, self.cx.phase()) else { return };
+        if self.cx.phase() != Phase::Joined {
+            return;
+        }
+        let Some(slot) = sender.slot else { return };
         self.members.exchange.begin_listing(&mut self.cx);
         let source = UpdateSource::TableCopy { holder: sender.id, spread: true };
         for claim in listing.claims.iter().filter_map(crate::wire::RawClaim::get) {

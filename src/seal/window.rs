@@ -127,11 +127,12 @@ impl Windows {
     /// Notes an authentic datagram, and returns whether it has arrived before.
     #[must_use]
     pub fn accept(&mut self, arrival: &Arrival) -> Verdict {
-        match self.member(arrival).filter(|_| arrival.is_present) {
-            Some(slot) if self.members[slot].accept(arrival.counter) => Verdict::New,
-            Some(_) => Verdict::Repeated,
-            None => self.accept_other(arrival, false),
+        if arrival.is_present
+            && let Some(slot) = self.member(arrival)
+        {
+            return if self.members[slot].accept(arrival.counter) { Verdict::New } else { Verdict::Repeated };
         }
+        self.accept_other(arrival, false)
     }
 
     /// Notes the answer to a challenge that was sent in `epoch`. Returns `false` if it has arrived before, or may have.
@@ -158,12 +159,11 @@ impl Windows {
                 Verdict::New
             }
         };
-        match arrival.slot.filter(|_| is_present) {
-            Some(slot) => {
-                let before = core::mem::replace(&mut self.members[slot.index()], window);
-                self.keep(before);
-            }
-            None => self.keep(window),
+        if is_present && let Some(slot) = arrival.slot {
+            let before = core::mem::replace(&mut self.members[slot.index()], window);
+            self.keep(before);
+        } else {
+            self.keep(window);
         }
         verdict
     }

@@ -16,6 +16,7 @@ pub use errors::{ConfigError, DropReason, Refusal};
 pub(crate) use flow::{Flow, FlowReport, Mass};
 pub use ids::{BootId, ClusterKey, Incarnation, LOOPS_MAX, NAME_MAX, Name, NodeId, PLAUSIBLE_LIVES, RumorId, Topic};
 pub(crate) use ids::{Part, RESERVED_GENERATIONS};
+pub(crate) use rng::HashKey;
 pub use rng::Rng;
 pub use time::{Instant, Span};
 

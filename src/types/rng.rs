@@ -5,6 +5,7 @@
 
 use rand_core::{Rng as _, SeedableRng};
 use rand_pcg::Pcg64;
+use siphasher::sip::SipHasher24;
 
 /// A random number generator whose numbers depend on its seed alone.
 #[derive(Clone, Debug)]
@@ -31,6 +32,23 @@ impl Rng {
     /// each is off by less than 2^-64.
     pub fn below(&mut self, n: u32) -> u32 {
         ((u128::from(self.next_u64()) * u128::from(n)) >> 64) as u32
+    }
+}
+
+/// The secret key of a node's keyed hashes. Nobody can predict their results without it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HashKey(pub u128);
+
+impl HashKey {
+    /// Draws a preliminary key, for the time until the node gets a secret one.
+    pub fn random(rng: &mut Rng) -> Self {
+        let high = rng.next_u64();
+        Self(u128::from(high) << 64 | u128::from(rng.next_u64()))
+    }
+
+    /// Returns a SipHash-2-4 with this key.
+    pub fn hasher(self) -> SipHasher24 {
+        SipHasher24::new_with_keys((self.0 >> 64) as u64, self.0 as u64)
     }
 }
 

@@ -151,6 +151,11 @@ pub struct Header {
 }
 
 impl Header {
+    /// Whether the sender introduces itself to a node whose boot id it does not know, as it does with a hello.
+    pub(crate) const fn is_first_contact(&self) -> bool {
+        self.intro.is_some() && self.receiver.is_none()
+    }
+
     /// Returns the 16 bits of a fingerprint that are sent in a datagram: bits 16 to 31 if the packet counter is odd,
     /// bits 0 to 15 if it is even. Two different fingerprints look equal in one of 65,536 datagrams, and hardly ever in
     /// two successive ones.
@@ -248,10 +253,14 @@ impl<'a> Datagram<'a> {
 
     /// Returns the bytes of the sections, if the datagram is not sealed and has the right checksum.
     pub(crate) fn verify(&self, binding: &Binding) -> Result<&'a [u8], DropReason> {
-        let is_right = |(covered, check): (&[u8], &[u8; CHECK])| {
-            self.sealed_by.is_none() && xxh3_64_with_seed(covered, binding.seed()) == u64::from_le_bytes(*check)
-        };
-        if self.bytes.split_last_chunk().is_some_and(is_right) { Ok(self.body()) } else { Err(DropReason::Corrupt) }
+        if self.sealed_by.is_none()
+            && let Some((covered, check)) = self.bytes.split_last_chunk::<CHECK>()
+            && xxh3_64_with_seed(covered, binding.seed()) == u64::from_le_bytes(*check)
+        {
+            Ok(self.body())
+        } else {
+            Err(DropReason::Corrupt)
+        }
     }
 
     /// Returns the length of the whole datagram in bytes.
@@ -308,13 +317,13 @@ const fn reason_to_refuse(magic: u8, version: u8) -> DropReason {
     }
 }
 
-/// Changes a header that [`write`] has written: the datagram will be sealed with the key that has this id.
+/// Changes a header that [`write()`] has written: the datagram will be sealed with the key that has this id.
 pub(super) fn name_key(key: KeyId, buf: &mut [u8]) {
     buf[offset_of!(RawHeader, suite)] = SUITE_SEALED;
     buf[offset_of!(RawHeader, key_id)] = key.get();
 }
 
-/// Changes a header that [`write`] has written: the event loop of the receiver with this index shall get the datagram.
+/// Changes a header that [`write()`] has written: the event loop of the receiver with this index shall get the datagram.
 pub(super) fn name_event_loop(index: u8, buf: &mut [u8]) {
     buf[EVENT_LOOP_AT] = index;
 }
@@ -391,11 +400,11 @@ fn inputs(header: &[u8], binding: &Binding) -> (Nonce, Context) {
     (nonce, context)
 }
 
-/// Encrypts the sections of the datagram `buf[..len]`, which begin after `header` bytes, and appends the tag. Returns
-/// the total length.
-pub(super) fn seal(buf: &mut [u8], (header, len): (usize, usize), binding: &Binding, key: &Key) -> usize {
-    let (header, rest) = buf.split_at_mut(header);
-    let (sections, rest) = rest.split_at_mut(len - header.len());
+/// Encrypts the sections of the datagram `buf[..len]`, which begin after `header_len` bytes, and appends the tag.
+/// Returns the total length.
+pub(super) fn seal(buf: &mut [u8], header_len: usize, len: usize, binding: &Binding, key: &Key) -> usize {
+    let (header, rest) = buf.split_at_mut(header_len);
+    let (sections, rest) = rest.split_at_mut(len - header_len);
     let (nonce, context) = inputs(header, binding);
     let tag = key.seal(&nonce, context.as_bytes(), sections);
     rest[..TAG_LEN].copy_from_slice(&tag);

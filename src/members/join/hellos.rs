@@ -6,14 +6,12 @@
 use core::hash::Hasher;
 use core::net::{IpAddr, SocketAddr};
 
-use siphasher::sip::SipHasher24;
-
 use super::targets::{BACKOFF_MAX, LeadsBack, TargetKind};
 use super::{JoinStep, Joining};
 use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
 use crate::members::table::{LOCAL_SLOT, Table};
-use crate::types::{BootId, Incarnation, Instant, Phase, Span};
+use crate::types::{BootId, HashKey, Incarnation, Instant, Phase, Span};
 use crate::wire::{Cookie, Hello, SeedStatus};
 
 /// The number of rounds of hellos before exponential backoff begins. A member sends about as many to new seeds.
@@ -374,7 +372,7 @@ impl Joining {
 /// a secret of this node.
 #[derive(Clone, Copy, Debug)]
 pub struct CookieIssuer {
-    secret: (u64, u64),
+    secret: HashKey,
 }
 
 /// Time is divided into epochs of this length. A cookie is valid in the epoch in which it was made and in the next one.
@@ -383,7 +381,7 @@ const EPOCH: Span = Span::secs(60);
 impl CookieIssuer {
     /// Creates a `CookieIssuer` that computes its cookies with this secret.
     #[must_use]
-    pub const fn new(secret: (u64, u64)) -> Self {
+    pub const fn new(secret: HashKey) -> Self {
         Self { secret }
     }
 
@@ -402,7 +400,7 @@ impl CookieIssuer {
     }
 
     fn cookie_of_epoch(&self, epoch: u64, addr: SocketAddr, boot: BootId) -> u64 {
-        let mut hash = SipHasher24::new_with_keys(self.secret.0, self.secret.1);
+        let mut hash = self.secret.hasher();
         hash.write_u64(epoch);
         match addr.ip() {
             IpAddr::V4(ip) => hash.write(&ip.to_ipv6_mapped().octets()),
@@ -438,7 +436,8 @@ mod tests {
             (&[Some((higher, Joiner)), Some((higher, Full))], cold, false, "a full cluster exists too"),
         ];
         for (answers, waited, founds, why) in cases {
-            let (mut fx, mut join) = (Fixture::new(Phase::Joining, 0), Joining::new(&params, (1, 2), at(0)));
+            let (mut fx, mut join) =
+                (Fixture::new(Phase::Joining, 0), Joining::new(&params, HashKey(1 << 64 | 2), at(0)));
             join.note_other_joiner(&mut fx.cx);
             fx.set_now(at(0) + waited);
             for (n, answer) in (1..).zip(answers) {
@@ -452,7 +451,7 @@ mod tests {
 
     #[test]
     fn cookies_expire_within_two_minutes() {
-        let issuer = CookieIssuer::new((1, 2));
+        let issuer = CookieIssuer::new(HashKey(1 << 64 | 2));
         let (a, b): (SocketAddr, SocketAddr) = (([10, 0, 0, 1], 7).into(), ([10, 0, 0, 1], 8).into());
         let boot = BootId::from_u64(9);
         let at = |s| Instant::ZERO + Span::secs(s);
@@ -461,6 +460,6 @@ mod tests {
         assert!(!issuer.check(at(120), a, boot, cookie), "too old");
         assert!(!issuer.check(at(31), b, boot, cookie), "another address");
         assert!(!issuer.check(at(31), a, BootId::from_u64(8), cookie), "another instance");
-        assert!(!CookieIssuer::new((1, 3)).check(at(31), a, boot, cookie), "another node's");
+        assert!(!CookieIssuer::new(HashKey(1 << 64 | 3)).check(at(31), a, boot, cookie), "another node's");
     }
 }

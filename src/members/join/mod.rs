@@ -21,7 +21,7 @@ use crate::members::introductions::refuse_hello;
 use crate::members::names::Names;
 use crate::members::table::{LOCAL_SLOT, to_stranger};
 use crate::members::updates::queue::Form;
-use crate::types::{DropReason, Incarnation, Instant, NodeId, Phase, Span};
+use crate::types::{DropReason, HashKey, Incarnation, Instant, NodeId, Phase, Span};
 use crate::wire::{Binding, Cookie, Datagram, Hello, Section, Sections, SeedStatus, State};
 use hellos::CookieIssuer;
 use other_clusters::Trust;
@@ -80,7 +80,7 @@ impl Joining {
         }
     }
 
-    pub(crate) fn new(params: &Params, secret: (u64, u64), now: Instant) -> Self {
+    pub(crate) fn new(params: &Params, secret: HashKey, now: Instant) -> Self {
         Self {
             targets: JoinTargets::new(params.limits.seeds as usize),
             cookies: CookieIssuer::new(secret),
@@ -162,9 +162,7 @@ impl Members {
                     cx.notify(Notice::OtherCluster { at: from });
                 }
             }
-            Phase::Joined if header.intro.is_some() && header.receiver.is_none() => {
-                refuse_hello(cx, from, datagram, self.seal_len())
-            }
+            Phase::Joined if header.is_first_contact() => refuse_hello(cx, from, datagram, self.seal_len()),
             Phase::Idle | Phase::Joined | Phase::Leaving | Phase::Left => {}
         }
     }
@@ -218,7 +216,9 @@ impl Members {
         if !cx.admit_stranger(sender.addr) {
             return Err(DropReason::OverBudget);
         }
-        if let (Some(capacity), SeedStatus::Full) = (missing, status) {
+        if status == SeedStatus::Full
+            && let Some(capacity) = missing
+        {
             self.refuse_member(cx, sender.id, capacity);
         }
         cx.counters.hellos_answered += 1;

@@ -31,6 +31,12 @@ pub(super) enum Trust {
     OtherCluster(SocketAddr),
 }
 
+impl Trust {
+    const fn granted_if(is_trusted: bool) -> Self {
+        if is_trusted { Self::ThisCluster } else { Self::Unknown }
+    }
+}
+
 impl Joining {
     /// Whether this node answers with a cookie if a non-member searches for a lost member at its address.
     pub(crate) fn answers_search(
@@ -95,7 +101,6 @@ impl Joining {
         sender: &Sender,
         cookie: &Cookie,
     ) -> Trust {
-        let trust_if = |is_trusted| if is_trusted { Trust::ThisCluster } else { Trust::Unknown };
         let is_this_node = |boot: BootId| boot == cx.me.boot || self.names.predecessors.contains(boot.short());
         let knows_this_node = cookie.held.is_some_and(|held| is_this_node(held.boot));
         let is_known = forgotten.get(sender.id).is_some_and(|entry| entry.boot == sender.boot)
@@ -104,15 +109,17 @@ impl Joining {
             return Trust::ThisCluster;
         }
         let target = self.targets.iter().find(|target| target.nonce == cookie.nonce && cookie.nonce != 0);
-        let Some(target) = target else { return trust_if(cx.phase() == Phase::Joining) };
+        let Some(target) = target else { return Trust::granted_if(cx.phase() == Phase::Joining) };
         match target.kind {
             TargetKind::Seed if target.is_in_doubt && cx.is_member() && cookie.members > 1 => {
                 Trust::OtherCluster(target.addr)
             }
-            TargetKind::Seed => trust_if(!target.is_name_holder || sender.id == cx.me.id),
-            TargetKind::Joiner => trust_if(target.joiner == Some(sender.boot)),
-            TargetKind::Greeter => trust_if(cookie.held.is_some_and(|held| held.addr == Some(table.addr(LOCAL_SLOT)))),
-            TargetKind::Namesake => trust_if(sender.id == cx.me.id),
+            TargetKind::Seed => Trust::granted_if(!target.is_name_holder || sender.id == cx.me.id),
+            TargetKind::Joiner => Trust::granted_if(target.joiner == Some(sender.boot)),
+            TargetKind::Greeter => {
+                Trust::granted_if(cookie.held.is_some_and(|held| held.addr == Some(table.addr(LOCAL_SLOT))))
+            }
+            TargetKind::Namesake => Trust::granted_if(sender.id == cx.me.id),
             TargetKind::Lost | TargetKind::Recalled => {
                 self.judge_founder(table, forgotten, sender, target.addr, cookie)
             }
@@ -155,7 +162,8 @@ impl Joining {
     pub(crate) fn acquaintance(
         &self,
         cx: &Context,
-        (table, forgotten): (&Table, &ForgottenMembers),
+        table: &Table,
+        forgotten: &ForgottenMembers,
         sender: &Sender,
         held: Option<Held>,
     ) -> Acquaintance {

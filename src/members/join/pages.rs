@@ -31,6 +31,8 @@ const CANDIDATES_MAX: usize = 64;
 const USUAL_PROFILE: u64 = 64;
 /// The search for the members of a page ends after this many ranges of ids, even if the page is not full.
 const RANGES_MAX: u32 = 32;
+/// So many dead members are listed even if fewer are up.
+const ALWAYS_LISTED: u32 = 64;
 
 /// A member that may go onto a page. Candidates are sorted in the order in which the pages list them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,17 +46,28 @@ struct Candidate {
 
 type Candidates = ArrayVec<Candidate, CANDIDATES_MAX>;
 
-/// Writes the page of the member list that begins at `cursor`, the upper half of an id. `left` counts the pages
-/// still to send, including this one; if there are more, queues the next. With `leaves_room`, the page covers only
-/// the ids with that upper half.
+/// The pages of the member list that a node has requested, and that are still to be sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RequestedPages {
+    /// The nonce of the request.
+    pub nonce: u64,
+    /// The upper half of the id at which the first page begins.
+    pub cursor: u32,
+    /// The number of pages.
+    pub left: u8,
+}
+
+/// Writes the first of the requested pages, and queues the others. With `leaves_room`, the page covers only the ids
+/// whose upper half is the cursor.
 pub(crate) fn write_page(
     cx: &mut Context,
     Members { table, roster, suspicions, .. }: &Members,
     outgoing: &Outgoing,
-    (nonce, cursor, left): (u64, u32, u8),
+    requested: RequestedPages,
     leaves_room: bool,
     writer: &mut Writer<'_>,
 ) {
+    let RequestedPages { nonce, cursor, left } = requested;
     let head = size_of::<RawPage>() + SECTION_HEADER;
     let (mut members, mut next) = page(table, are_listed(roster), cursor, writer.room(Kind::Page).saturating_sub(head));
     if leaves_room {
@@ -167,9 +180,6 @@ impl Joining {
         cx.answer(sender, Message::Pages { nonce: raw.nonce.get(), cursor: raw.cursor.get(), left })
     }
 }
-
-/// So many dead members are listed even if fewer are up.
-const ALWAYS_LISTED: u32 = 64;
 
 /// Whether pages list the dead members. They do not while most of a large cluster is dead: when it restarts, the pages
 /// would exhaust the survivors' budget for strangers.

@@ -280,7 +280,7 @@ impl Recall {
     /// Restarts the rounds of hellos, because this node begins to join or has become a member.
     pub(super) fn restart(&mut self, now: Instant, phase: Phase) {
         self.rounds = 0;
-        if let (Stage::Joining { .. }, Phase::Joined) = (self.stage, phase) {
+        if phase == Phase::Joined && matches!(self.stage, Stage::Joining { .. }) {
             self.stage = Stage::Joined(now);
         }
     }
@@ -292,7 +292,8 @@ impl Recall {
         cx: &Context,
         table: &Table,
         forgotten: &mut ForgottenMembers,
-        (room, step): (usize, usize),
+        room: usize,
+        step: usize,
     ) -> Option<Round> {
         debug_assert!(self.is_restored());
         let (now, params) = (cx.now(), &cx.params);
@@ -347,8 +348,7 @@ mod tests {
         for n in 1..=4 {
             recall.add(Known { id: id(n), incarnation, boot: boot(n), addr: addr(n), presence });
         }
-        let mut round =
-            || recall.next_round(&fx.cx, &fx.table, &mut forgotten, (2, 4)).expect("one step").addrs.to_vec();
+        let mut round = || recall.next_round(&fx.cx, &fx.table, &mut forgotten, 2, 4).expect("one step").addrs.to_vec();
         assert_eq!([round(), round()], [[addr(1), addr(2)], [addr(3), addr(4)]]);
     }
 
@@ -381,7 +381,7 @@ mod tests {
             assert_eq!(recall.may_found(), phase == Phase::Joining, "{why}");
             fx.set_now(at(0) + after);
             let rounds = (0..20).take_while(|_| {
-                recall.next_round(&fx.cx, &fx.table, &mut forgotten, (8, 1)).is_some_and(|it| it.wait.is_some())
+                recall.next_round(&fx.cx, &fx.table, &mut forgotten, 8, 1).is_some_and(|it| it.wait.is_some())
             });
             assert_eq!(rounds.count() as u32, if is_given_up { EAGER_ROUNDS + 1 } else { 20 }, "{why}");
             assert_eq!(forgotten.get(id(1)).is_some(), is_given_up, "{why}");
@@ -398,13 +398,13 @@ mod tests {
         let passed = recall.next_known(&fx.table, &forgotten, KnownCursor::Recalled(None));
         assert!(matches!(passed, Some((None, _))), "a snapshot passes one member at a time");
         for checked in (8..100).step_by(8) {
-            assert!(recall.next_round(&fx.cx, &fx.table, &mut forgotten, (2, 8)).is_none());
+            assert!(recall.next_round(&fx.cx, &fx.table, &mut forgotten, 2, 8).is_none());
             for n in 1..=100 {
                 let is_missing = n > checked.min(90);
                 assert_eq!([recall.get(id(n)).is_some(), recall.has_addr(addr(n))], [is_missing; 2], "{n}, {checked}");
             }
         }
-        let round = recall.next_round(&fx.cx, &fx.table, &mut forgotten, (2, 8)).expect("the last step");
+        let round = recall.next_round(&fx.cx, &fx.table, &mut forgotten, 2, 8).expect("the last step");
         assert_eq!((&round.addrs[..], recall.awaited), (&[addr(91), addr(92)][..], 10));
     }
 }

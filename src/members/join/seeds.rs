@@ -16,6 +16,9 @@ use crate::members::table::{ForgottenMembers, LOCAL_SLOT, Table};
 use crate::types::{Phase, Refusal, Span};
 use crate::wire::SeedStatus;
 
+/// The pause between two steps of a pass over the recalled members.
+const STEP_PAUSE: Span = Span::micros(100);
+
 impl Joining {
     /// Adds seeds, and sends them hellos unless this node is idle.
     pub(crate) fn add_seeds(&mut self, cx: &mut Context, table: &Table, seeds: &[SocketAddr]) -> Result<(), Refusal> {
@@ -115,12 +118,7 @@ impl Joining {
         let jitter = wait.permille(u64::from(cx.rng.below(250)));
         cx.arm(Timer::Join, now + wait + jitter);
     }
-}
 
-/// The pause between two steps of a pass over the recalled members.
-const STEP_PAUSE: Span = Span::micros(100);
-
-impl Joining {
     /// Returns the seeds that may lead to other nodes.
     pub(super) fn other_seeds(&self) -> impl Iterator<Item = &JoinTarget> {
         self.targets.iter().filter(|target| target.kind == TargetKind::Seed && !target.leads_back_directly())
@@ -197,7 +195,7 @@ impl Joining {
         }
         let room =
             self.targets.capacity() - self.targets.iter().filter(|target| target.kind == TargetKind::Seed).count();
-        let Some(Round { addrs, wait }) = self.recall.next_round(cx, table, forgotten, (room, step)) else {
+        let Some(Round { addrs, wait }) = self.recall.next_round(cx, table, forgotten, room, step) else {
             return cx.arm(Timer::Recall, cx.now() + STEP_PAUSE);
         };
         self.targets.retain(|target| target.kind != TargetKind::Recalled || addrs.contains(&target.addr));

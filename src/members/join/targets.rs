@@ -43,6 +43,17 @@ pub enum TargetKind {
     Recalled,
 }
 
+impl TargetKind {
+    /// Whether a new target of this kind may replace one of the kind `other` in a full list.
+    fn displaces(self, other: Self) -> bool {
+        match self {
+            Self::Seed | Self::Namesake => other != Self::Seed,
+            Self::Joiner | Self::Greeter => matches!(other, Self::Lost | Self::Recalled),
+            Self::Lost | Self::Recalled => other == Self::Lost,
+        }
+    }
+}
+
 /// Whether hellos to an address reach this node itself, as far as is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeadsBack {
@@ -110,14 +121,17 @@ impl JoinTarget {
     /// Whether the address was neither added as a seed nor has answered a hello within the last `patience`.
     #[must_use]
     pub fn is_silent(&self, now: Instant, patience: Span) -> bool {
-        let is_old = |at: Instant| now.since(at) > patience;
-        is_old(self.named_at) && self.answer.is_none_or(|(_, at, _)| is_old(at))
+        now.since(self.named_at) > patience && !self.has_answered_within(now, patience)
     }
 
     /// Whether no node of any cluster has answered at the address within the last `patience`.
     pub(crate) fn is_unanswered(&self, now: Instant, patience: Span) -> bool {
-        let is_old = |at: Instant| now.since(at) > patience;
-        !self.other_cluster && self.unopened_at.is_none_or(is_old) && self.answer.is_none_or(|(_, at, _)| is_old(at))
+        let has_sent_unopened = self.unopened_at.is_some_and(|at| now.since(at) <= patience);
+        !self.other_cluster && !has_sent_unopened && !self.has_answered_within(now, patience)
+    }
+
+    fn has_answered_within(&self, now: Instant, span: Span) -> bool {
+        self.answer.is_some_and(|(_, at, _)| now.since(at) <= span)
     }
 
     /// Whether the address has recently sent an answer that this node could not open.
@@ -214,16 +228,7 @@ impl JoinTargets {
             Some(index) => index,
             None => {
                 let free = self.targets.iter().position(Option::is_none);
-                let replaceable = |target: &Option<JoinTarget>| {
-                    target.is_some_and(|target| match kind {
-                        TargetKind::Seed => target.kind != TargetKind::Seed,
-                        TargetKind::Namesake => target.kind != TargetKind::Seed,
-                        TargetKind::Joiner | TargetKind::Greeter => {
-                            matches!(target.kind, TargetKind::Lost | TargetKind::Recalled)
-                        }
-                        TargetKind::Lost | TargetKind::Recalled => target.kind == TargetKind::Lost,
-                    })
-                };
+                let replaceable = |target: &Option<JoinTarget>| target.is_some_and(|it| kind.displaces(it.kind));
                 let index = free.or_else(|| self.targets.iter().position(replaceable))?;
                 self.put(index, addr, kind);
                 index

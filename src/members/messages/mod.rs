@@ -23,6 +23,10 @@ use crate::wire::{
     SeedStatus, State, Writer,
 };
 
+/// One in this many pings carries this node's profile, if the receiver keeps asking who this node is and so seems to
+/// have a full table. That is enough to notice when it has room again.
+const PROFILE_ONE_IN: u64 = 16;
+
 /// Identifies the sender of a datagram, and notes that it is alive.
 impl Members {
     /// Notes an authentic datagram of a member. This is the strongest proof that the member is alive.
@@ -63,7 +67,9 @@ impl Members {
     ) -> Result<(Sender, u64), DropReason> {
         let header = &datagram.header;
         let slot = self.table.find_other(header.sender);
-        if let (Some(boot), Some((_, high))) = (header.introduced_boot(), header.intro) {
+        if let Some(boot) = header.introduced_boot()
+            && let Some((_, high)) = header.intro
+        {
             let slot = slot.filter(|slot| self.table.get(*slot).boot == boot);
             let counter = (u64::from(high) << 32) | u64::from(header.counter);
             return Ok((Sender { addr: from, id: header.sender, boot, slot }, counter));
@@ -80,7 +86,9 @@ impl Members {
             // The member table holds another instance of the sender. The datagram is from an earlier instance, or from
             // a new one that wrongly assumes that this node knows it.
             send_whois(cx, from, datagram);
-            if let (Some(slot), None) = (slot, header.receiver) {
+            if header.receiver.is_none()
+                && let Some(slot) = slot
+            {
                 // A whois from another instance: the member may have restarted with an empty table.
                 self.greetings.greet_successor(cx, &self.table, &self.join.targets, slot);
             }
@@ -95,7 +103,8 @@ impl Members {
         &mut self,
         cx: &mut Context,
         datagram: &Datagram<'_>,
-        (sender, counter): (&Sender, u64),
+        sender: &Sender,
+        counter: u64,
         sections: Sections<'_>,
     ) -> Result<(), DropReason> {
         let (header, len) = (&datagram.header, datagram.len());
@@ -167,15 +176,25 @@ impl Members {
     }
 }
 
-/// One in this many pings carries this node's profile, if the receiver keeps asking who this node is and so seems to
-/// have a full table. That is enough to notice when it has room again.
-const PROFILE_ONE_IN: u64 = 16;
+/// The fields of a cookie that the members cannot derive from their own data when they write it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HelloAnswer {
+    /// The nonce of the hello.
+    pub nonce: u64,
+    /// The node that has sent the hello.
+    pub asker: NodeId,
+    pub status: SeedStatus,
+    /// Whether an import has made counters in this cluster.
+    pub has_import: bool,
+}
 
 impl Table {
     pub(crate) fn write_ping_request(
         &self,
         cx: &mut Context,
-        (target, nonce, budget): (MemberSlot, u32, Span),
+        target: MemberSlot,
+        nonce: u32,
+        budget: Span,
         writer: &mut Writer<'_>,
     ) {
         let member = self.get(target);
@@ -210,7 +229,7 @@ impl Members {
         writer: &mut Writer<'_>,
     ) {
         cx.put(writer, Kind::Ping, &RawPing { nonce: nonce.into() });
-        let (slot, _) = self.table.resolve(outgoing.receiver);
+        let slot = self.table.slot_of(outgoing.receiver);
         let seems_full = slot.is_some_and(|slot| self.table.get(slot).introduction == Introduction::InVain);
         // Members that lack this node ignore its ping requests. That worsens its health, and so makes its pings rare.
         let one_in = (PROFILE_ONE_IN / u64::from(self.health.factor())).max(1);
@@ -239,10 +258,10 @@ impl Members {
         cx: &mut Context,
         last_logged_generation: impl FnOnce() -> Option<u32>,
         outgoing: &Outgoing,
-        (nonce, asker, status): (u64, NodeId, SeedStatus),
-        has_import: bool,
+        answer: HelloAnswer,
         writer: &mut Writer<'_>,
     ) {
+        let HelloAnswer { nonce, asker, status, has_import } = answer;
         let now = cx.now();
         let (_, boot) = self.table.resolve(outgoing.receiver);
         let Some(boot) = boot else { return };
@@ -273,14 +292,15 @@ impl Members {
         &mut self,
         cx: &mut Context,
         outgoing: &Outgoing,
-        (first, mut last): (NodeId, NodeId),
+        first: NodeId,
+        mut last: NodeId,
         writer: &mut Writer<'_>,
     ) {
         let now = cx.now();
         let requested_last = last;
         let room = listing_room(writer.datagram_len() - self.seal_len());
-        while !fits_listing(&self.table, (first, last), room) {
-            [(_, last), _] = halves((first, last));
+        while !fits_listing(&self.table, first, last, room) {
+            [(_, last), _] = halves(first, last);
         }
         cx.put(writer, Kind::Listing, &RawListing::new(first, last));
         for slot in self.table.range(first, last) {

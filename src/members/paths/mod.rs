@@ -29,13 +29,7 @@ impl Members {
 
     /// If a datagram to a member was full, tests whether longer ones reach the member. `len` is the length of the
     /// datagram, and `room` the permitted length.
-    pub(crate) fn note_fill(
-        &mut self,
-        cx: &mut Context,
-        slot: MemberSlot,
-        message: Message,
-        (len, room): (usize, usize),
-    ) {
+    pub(crate) fn note_fill(&mut self, cx: &mut Context, slot: MemberSlot, message: Message, len: usize, room: usize) {
         if cx.params.max_datagram > MIN_MAX_DATAGRAM && wants_more_room(message, len, room) {
             self.request_longer_datagrams(cx, slot, len);
         }
@@ -50,8 +44,8 @@ impl Members {
 
     /// Notes that a padded ping is not sent, because a budget does not permit it.
     pub(crate) fn withdraw_padded_ping(&mut self, outgoing: &Outgoing) {
-        if let (Message::PaddedPing { .. }, (Some(slot), Some(boot))) =
-            (outgoing.message, self.table.resolve(outgoing.receiver))
+        if matches!(outgoing.message, Message::PaddedPing { .. })
+            && let (Some(slot), Some(boot)) = self.table.resolve(outgoing.receiver)
         {
             self.paths.withdraw(slot, boot.tag());
         }

@@ -162,7 +162,7 @@ impl Path {
 
     /// Returns a new padded ping, and notes that its ack is awaited. `lost` is the number of lost pings of the same
     /// length before it.
-    fn begin_ping(&mut self, now: Instant, (len, unfragmented): (u16, bool), lost: u8) -> PaddedPing {
+    fn begin_ping(&mut self, now: Instant, len: u16, unfragmented: bool, lost: u8) -> PaddedPing {
         debug_assert!(len > MIN_LEN, "every path takes the shortest permitted length");
         self.number = self.number % PING_NUMBER_MAX + 1;
         let ping = PaddedPing { len, unfragmented, number: self.number };
@@ -180,7 +180,7 @@ impl Path {
         if next.is_none() {
             (self.stage, self.settled_at) = (SearchStage::Settled { at: now }, now);
         }
-        next.map(|len| self.begin_ping(now, (len, true), 0))
+        next.map(|len| self.begin_ping(now, len, true, 0))
     }
 
     /// Notes that [`LOST_PINGS_MAX`] padded pings of one length were lost.
@@ -206,7 +206,7 @@ impl Path {
             // The ping counts as lost only if the member was heard since. Otherwise its length may not be the cause.
             let lost = lost + u8::from(peer.heard_at > at);
             if lost < LOST_PINGS_MAX {
-                return PathStep::Ping(self.begin_ping(now, (ping.len, ping.unfragmented), lost));
+                return PathStep::Ping(self.begin_ping(now, ping.len, ping.unfragmented, lost));
             }
             self.note_loss(now, ping);
         }
@@ -223,13 +223,13 @@ impl Path {
         let limit = self.limit(peer.max_len);
         if len > usize::from(limit) {
             if self.fragments == Fragments::Untried && len <= usize::from(peer.max_len) {
-                return PathStep::Ping(self.begin_ping(now, (peer.max_len, false), 0));
+                return PathStep::Ping(self.begin_ping(now, peer.max_len, false, 0));
             }
             return PathStep::TooLong;
         }
         if limit > MIN_LEN && now.since(at) >= PROVEN_FOR {
             let unfragmented = self.fragments != Fragments::Arrive;
-            return PathStep::Ping(self.begin_ping(now, (limit, unfragmented), 0));
+            return PathStep::Ping(self.begin_ping(now, limit, unfragmented, 0));
         }
         PathStep::Wait
     }

@@ -204,7 +204,10 @@ fn ask_fast_helpers(
 impl Members {
     /// Pings the neighbours if that is due, acts on their silence, and forwards new suspicions and refutations.
     pub(crate) fn on_fast_timer(&mut self, cx: &mut Context) {
-        let (Some(params), Phase::Joined) = (cx.params.fast, cx.phase()) else { return };
+        if cx.phase() != Phase::Joined {
+            return;
+        }
+        let Some(params) = cx.params.fast else { return };
         let (now, due, is_late) = (cx.now(), self.fast_watch.pings_at, self.fast_watch.is_late(cx, params));
         let pings = self.fast_watch.may_ping_neighbours(cx, params);
         if pings {
@@ -356,7 +359,7 @@ const CALM: Span = Span::secs(60);
 
 /// The permitted silence of one neighbour. It doubles at once, and shrinks slowly.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Patience {
+struct Patience {
     permitted: Span,
     /// The time since which no silence has reached half of `permitted`.
     calm_since: Instant,

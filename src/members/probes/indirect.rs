@@ -23,78 +23,6 @@ const NACKS_IN_CALL: u32 = 64;
 
 const _: () = assert!(SECOND_PING_AT_PERMILLE < NACK_AT_PERMILLE && NACK_AT_PERMILLE < 1_000);
 
-impl Relays {
-    /// Begins a relay: pings the member at the slot `target` for the member at the slot `requester`.
-    pub(super) fn begin_relay(
-        &mut self,
-        cx: &mut Context,
-        table: &Table,
-        sender: Sender,
-        requester: MemberSlot,
-        target: MemberSlot,
-        raw: &RawPingRequest,
-    ) -> Result<(), DropReason> {
-        debug_assert_ne!(target, LOCAL_SLOT, "a node pings others only");
-        let now = cx.now();
-        let budget = raw.budget().min(cx.params.ack_ceiling * (cx.params.health_max + 1));
-        let request = RelayRequest {
-            requester: (requester, sender.boot),
-            reply_to: sender.addr,
-            request_nonce: raw.nonce.get(),
-            target: (target, table.get(target).boot),
-            began_at: now,
-            budget,
-        };
-        let Some((index, nonce)) = self.begin(request) else {
-            cx.counters.relays_refused += 1;
-            return Err(DropReason::NoRoom);
-        };
-        cx.counters.relays += 1;
-        if cx.params.direct_pings > 1 {
-            cx.arm(Timer::Relay(index), now + budget.permille(SECOND_PING_AT_PERMILLE));
-        } else {
-            self.set_relay_stage(cx, index, RelayStage::LastPing, now + budget.permille(NACK_AT_PERMILLE));
-        }
-        cx.push(table.outgoing(target, Message::Ping { nonce }));
-        Ok(())
-    }
-
-    /// Sends an ack or a nack to the member that asked for an indirect ping. `message` builds it from the request's
-    /// nonce.
-    fn answer_requester(&mut self, cx: &mut Context, index: u32, message: impl FnOnce(u32) -> Message) {
-        let Some(request) = self.get(index).map(|relay| relay.request) else { return };
-        let receiver = Receiver::Member(request.requester.0, request.requester.1);
-        if !cx.push_answer(Outgoing { to: request.reply_to, receiver, message: message(request.request_nonce) }) {
-            cx.counters.count_drop(DropReason::NoRoom);
-        }
-    }
-
-    /// Sets the stage of a relay, and arms its timer for `until`.
-    fn set_relay_stage(&mut self, cx: &mut Context, index: u32, stage: RelayStage, until: Instant) {
-        if let Some(relay) = self.get_mut(index) {
-            relay.stage = stage;
-        }
-        cx.arm(Timer::Relay(index), until);
-    }
-
-    /// Sends an early nack to the members that asked to ping the target at `slot`, after an ICMP port unreachable for
-    /// it. Each of their pings causes such an error, so one call need not answer all of them.
-    pub(super) fn nack_relays(&mut self, cx: &mut Context, slot: MemberSlot) {
-        for _ in 0..NACKS_IN_CALL {
-            let Some(index) = self.first_to(slot) else { return };
-            if self.get(index).is_some_and(|r| r.stage != RelayStage::Nacked) {
-                self.answer_requester(cx, index, |nonce| Message::Nack { nonce, reason: NackReason::Refused });
-            }
-            self.end_relay(cx, index);
-        }
-    }
-
-    fn end_relay(&mut self, cx: &mut Context, index: u32) {
-        self.end(index);
-        cx.disarm(Timer::Relay(index));
-    }
-}
-
 impl Members {
     /// Handles an ack of a target that this node has pinged for another member: sends an ack to that member.
     pub(crate) fn on_relay_ack(&mut self, cx: &mut Context, slot: MemberSlot, index: u32, nonce: u32) {
@@ -119,7 +47,9 @@ impl Members {
         let request = relay.request;
         match relay.stage {
             RelayStage::FirstPing => {
-                if let (Some(nonce), Some(_)) = (self.relays.nonce(index), self.table.at(request.target.0)) {
+                if let Some(nonce) = self.relays.nonce(index)
+                    && self.table.at(request.target.0).is_some()
+                {
                     cx.push(self.table.outgoing(request.target.0, Message::Ping { nonce }));
                 }
                 self.relays.set_relay_stage(
@@ -284,6 +214,76 @@ impl Relays {
             self.free.insert(index);
             self.by_target.remove(index);
         }
+    }
+
+    /// Begins a relay: pings the member at the slot `target` for the member at the slot `requester`.
+    pub(super) fn begin_relay(
+        &mut self,
+        cx: &mut Context,
+        table: &Table,
+        sender: Sender,
+        requester: MemberSlot,
+        target: MemberSlot,
+        raw: &RawPingRequest,
+    ) -> Result<(), DropReason> {
+        debug_assert_ne!(target, LOCAL_SLOT, "a node pings others only");
+        let now = cx.now();
+        let budget = raw.budget().min(cx.params.ack_ceiling * (cx.params.health_max + 1));
+        let request = RelayRequest {
+            requester: (requester, sender.boot),
+            reply_to: sender.addr,
+            request_nonce: raw.nonce.get(),
+            target: (target, table.get(target).boot),
+            began_at: now,
+            budget,
+        };
+        let Some((index, nonce)) = self.begin(request) else {
+            cx.counters.relays_refused += 1;
+            return Err(DropReason::NoRoom);
+        };
+        cx.counters.relays += 1;
+        if cx.params.direct_pings > 1 {
+            cx.arm(Timer::Relay(index), now + budget.permille(SECOND_PING_AT_PERMILLE));
+        } else {
+            self.set_relay_stage(cx, index, RelayStage::LastPing, now + budget.permille(NACK_AT_PERMILLE));
+        }
+        cx.push(table.outgoing(target, Message::Ping { nonce }));
+        Ok(())
+    }
+
+    /// Sends an ack or a nack to the member that asked for an indirect ping. `message` builds it from the request's
+    /// nonce.
+    fn answer_requester(&mut self, cx: &mut Context, index: u32, message: impl FnOnce(u32) -> Message) {
+        let Some(request) = self.get(index).map(|relay| relay.request) else { return };
+        let receiver = Receiver::Member(request.requester.0, request.requester.1);
+        if !cx.push_answer(Outgoing { to: request.reply_to, receiver, message: message(request.request_nonce) }) {
+            cx.counters.count_drop(DropReason::NoRoom);
+        }
+    }
+
+    /// Sets the stage of a relay, and arms its timer for `until`.
+    fn set_relay_stage(&mut self, cx: &mut Context, index: u32, stage: RelayStage, until: Instant) {
+        if let Some(relay) = self.get_mut(index) {
+            relay.stage = stage;
+        }
+        cx.arm(Timer::Relay(index), until);
+    }
+
+    /// Sends an early nack to the members that asked to ping the target at `slot`, after an ICMP port unreachable for
+    /// it. Each of their pings causes such an error, so one call need not answer all of them.
+    pub(super) fn nack_relays(&mut self, cx: &mut Context, slot: MemberSlot) {
+        for _ in 0..NACKS_IN_CALL {
+            let Some(index) = self.first_to(slot) else { return };
+            if self.get(index).is_some_and(|r| r.stage != RelayStage::Nacked) {
+                self.answer_requester(cx, index, |nonce| Message::Nack { nonce, reason: NackReason::Refused });
+            }
+            self.end_relay(cx, index);
+        }
+    }
+
+    fn end_relay(&mut self, cx: &mut Context, index: u32) {
+        self.end(index);
+        cx.disarm(Timer::Relay(index));
     }
 }
 

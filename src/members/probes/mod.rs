@@ -85,11 +85,11 @@ impl Members {
 
     /// Sends one of the pings of a probe to its target.
     fn send_ping(&mut self, cx: &mut Context, index: u32, step: ProbeStep) {
-        let (Some(nonce), Some(probe)) = (self.probes.nonce(index, step), self.probes.get(index)) else {
-            return;
-        };
-        let target = probe.target;
-        cx.push(self.table.outgoing(target, Message::Ping { nonce }));
+        if let Some(nonce) = self.probes.nonce(index, step)
+            && let Some(probe) = self.probes.get(index)
+        {
+            cx.push(self.table.outgoing(probe.target, Message::Ping { nonce }));
+        }
     }
 
     /// Takes the next step of a probe whose last ping was not answered in time.
@@ -258,9 +258,9 @@ impl Members {
     pub(super) fn on_probe_ack(&mut self, cx: &mut Context, slot: MemberSlot, index: u32, step: ProbeStep, nonce: u32) {
         let now = cx.now();
         let is_current = self.probes.nonce(index, step) == Some(nonce);
-        let (Some(probe), true) = (self.probes.get(index), is_current) else {
-            self.on_late_ack(cx, slot);
-            return;
+        let probe = match self.probes.get(index) {
+            Some(probe) if is_current => probe,
+            Some(_) | None => return self.on_late_ack(cx, slot),
         };
         // A probe that retries with other helpers sends its second and third ping again, with the same nonces. Their
         // acks are then ambiguous, and give no round-trip sample (Karn's rule).

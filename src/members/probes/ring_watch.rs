@@ -80,7 +80,9 @@ impl Topology<'_> {
 
     /// Returns this node's neighbour in the ring of all members, if that is an outsider which its own ring omits.
     fn watched_outsider(&self, cx: &Context, direction: Direction) -> Option<MemberSlot> {
-        self.has_own_ring().then_some(())?;
+        if !self.has_own_ring() {
+            return None;
+        }
         let groups = self.zones.reachable_groups().alive();
         let neighbour =
             self.zones.ring().neighbour(self.table, cx.me.id, direction, groups, |slot| self.table.can_watch(slot));
@@ -92,15 +94,19 @@ impl Members {
     /// Probes the members whose turn it is in this probe interval.
     pub(crate) fn probe_next(&mut self, cx: &mut Context, unmeasured: &mut Option<MemberSlot>) {
         let random = if cx.params.ring_watch {
-            let successor = self.topology().ring_neighbour(cx, Direction::Forward);
-            successor.into_iter().for_each(|slot| self.probe(cx, slot));
+            if let Some(slot) = self.topology().ring_neighbour(cx, Direction::Forward) {
+                self.probe(cx, slot);
+            }
             if let Some(slot) = self.topology().watched_outsider(cx, Direction::Forward) {
                 self.probe(cx, slot);
             }
-            let unmeasured = unmeasured.take().filter(|slot| {
-                self.table.at(*slot).is_some() && self.table.can_watch(*slot) && !self.zones.is_far(*slot)
-            });
-            unmeasured.into_iter().for_each(|slot| self.probe(cx, slot));
+            if let Some(slot) = unmeasured.take()
+                && self.table.at(slot).is_some()
+                && self.table.can_watch(slot)
+                && !self.zones.is_far(slot)
+            {
+                self.probe(cx, slot);
+            }
             // A single other member is the successor, which is probed in every interval anyway.
             let has_others = self.roster.near().len() > 1;
             let regular = u32::from(has_others && cx.rng.below(RANDOM_ONE_IN) == 0);
@@ -130,8 +136,9 @@ impl Members {
 
     pub(super) fn probe_random(&mut self, cx: &mut Context, count: u32) {
         for _ in 0..count {
-            let next = self.roster.next_to_probe(&mut cx.rng);
-            next.into_iter().for_each(|slot| self.probe(cx, slot));
+            if let Some(slot) = self.roster.next_to_probe(&mut cx.rng) {
+                self.probe(cx, slot);
+            }
         }
     }
 

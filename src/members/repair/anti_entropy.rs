@@ -299,7 +299,7 @@ impl ProfileExchange {
         listing: &Listing<'_>,
     ) -> Option<MemberSlot> {
         let mut unknown_far = None;
-        let up = zones.ring().between(table, (listing.first(), listing.last()), Groups::ALL);
+        let up = zones.ring().between(table, listing.first(), listing.last(), Groups::ALL);
         // This node stays in the ring while it leaves.
         let up = up.filter(|slot| table.get(*slot).state.is_up());
         // A peer with a small table lists a wide range. So many members of it are sure to fill the answer.
@@ -374,7 +374,7 @@ pub(crate) fn listing_room(datagram: usize) -> usize {
 }
 
 /// Returns the lower and the upper half of a range of at least two ids.
-pub(crate) fn halves((first, last): (NodeId, NodeId)) -> [(NodeId, NodeId); 2] {
+pub(crate) fn halves(first: NodeId, last: NodeId) -> [(NodeId, NodeId); 2] {
     let middle = first.as_u64() + (last.as_u64() - first.as_u64()) / 2;
     [(first, NodeId::from_u64(middle)), (NodeId::from_u64(middle + 1), last)]
 }
@@ -396,7 +396,8 @@ pub(super) fn answer_sums(
         let start = cx.rng.below(ranges.len() as u32);
         ranges.rotate_left(start as usize);
     }
-    let is_queued = ranges.iter().take(RANGES_MAX).all(|range| queue_listings(cx, table, sender, *range, room));
+    let is_queued =
+        ranges.iter().take(RANGES_MAX).all(|&(first, last)| queue_listings(cx, table, sender, first, last, room));
     cx.counters.budget_held += u64::from(!is_queued);
 }
 
@@ -422,21 +423,20 @@ fn ranges_that_differ(
 }
 
 /// Whether a range of ids has at most `room` members.
-pub(crate) fn fits_listing(table: &Table, (first, last): (NodeId, NodeId), room: usize) -> bool {
+pub(crate) fn fits_listing(table: &Table, first: NodeId, last: NodeId, room: usize) -> bool {
     first == last || table.range(first, last).nth(room).is_none()
 }
 
 /// Queues the listings of a range of ids. Returns `false` if the budget or the outbox ends before the range does.
 ///
 /// A range with more than `room` members is halved, and a random half comes first.
-fn queue_listings(cx: &mut Context, table: &Table, to: Sender, range: (NodeId, NodeId), room: usize) -> bool {
-    if fits_listing(table, range, room) {
-        let (first, last) = range;
+fn queue_listings(cx: &mut Context, table: &Table, to: Sender, first: NodeId, last: NodeId, room: usize) -> bool {
+    if fits_listing(table, first, last, room) {
         return cx.budgets.repair.spend(cx.now(), 1) && cx.answer(to, Message::Listing { first, last }).is_ok();
     }
-    let mut halves = halves(range);
+    let mut halves = halves(first, last);
     halves.rotate_left(cx.rng.below(2) as usize);
-    halves.into_iter().all(|half| queue_listings(cx, table, to, half, room))
+    halves.into_iter().all(|(first, last)| queue_listings(cx, table, to, first, last, room))
 }
 
 #[cfg(test)]
@@ -471,7 +471,7 @@ mod tests {
         for (room, listings) in [(4, 1), (3, 2), (1, 4)] {
             let mut fx = Fixture::new(Phase::Joined, 3);
             let to = fx.sender(1);
-            assert!(queue_listings(&mut fx.cx, &fx.table, to, (id(0), id(3)), room));
+            assert!(queue_listings(&mut fx.cx, &fx.table, to, id(0), id(3), room));
             assert_eq!(fx.sent().len(), listings, "four members, and room for {room}");
         }
     }

@@ -17,11 +17,16 @@ use reconnect::{Lost, Reconnect};
 
 /// A seed gets greetings if it has not answered for this many revive intervals. One that answers gets a hello at least that often.
 const SILENT_AFTER: u32 = 10;
+/// The number of changes that settle in one call, and the pause before the next ones.
+const SETTLED_AT_ONCE: usize = 256;
+const PAUSE: Span = Span::micros(100);
 
 impl Members {
     /// Handles a peer's bucket sums. Answers with listings of the buckets that differ.
     pub(crate) fn on_sums(&mut self, cx: &mut Context, sender: Sender, raw: &RawSums) {
-        if let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) {
+        if cx.phase() == Phase::Joined
+            && let Some(slot) = sender.slot
+        {
             let room = listing_room(self.paths.datagram_max(cx, &self.table, slot) - self.seal_len());
             answer_sums(cx, &self.table, &self.fingerprint, sender, raw, room);
         }
@@ -155,10 +160,6 @@ impl Members {
         self.greetings.was_greeted(cx, addr) || self.join.send_hello_to_lost(cx, addr)
     }
 }
-
-/// The number of changes that settle in one call, and the pause before the next ones.
-const SETTLED_AT_ONCE: usize = 256;
-const PAUSE: Span = Span::micros(100);
 
 /// Keeps the [`Fingerprint`](crate::members::table::Fingerprint) up to date: adds each change after the settle time.
 impl Members {

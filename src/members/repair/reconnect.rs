@@ -89,7 +89,7 @@ struct Greeting {
 
 impl Greeting {
     /// Returns the time until the next hello, which is between `shortest` and `longest`.
-    fn interval(&self, now: Instant, (shortest, longest): (Span, Span)) -> Span {
+    fn interval(&self, now: Instant, shortest: Span, longest: Span) -> Span {
         self.since.map_or(longest, |since| (now.since(since) / AGE_PART).max(shortest).min(longest))
     }
 }
@@ -182,7 +182,7 @@ impl Greetings {
         let Some(nth) = self.0.iter().position(|greeting| greeting.addr == addr) else { return false };
         let (now, longest, is_latest) = (cx.now(), cx.params.revive_interval, nth + 1 == self.0.len());
         let greeting = &mut self.0[nth];
-        let interval = greeting.interval(now, (cx.params.hello_interval, longest));
+        let interval = greeting.interval(now, cx.params.hello_interval, longest);
         if cx.phase() != Phase::Joined || interval == longest && !is_seed && !is_latest {
             self.0.remove(nth);
             return false;

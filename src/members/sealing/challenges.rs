@@ -157,7 +157,8 @@ impl ReplayGuard {
         // too old here.
         let is_for_this_loop = datagram.event_loop() == cx.division.part.index();
         let verdict = if is_for_this_loop { self.windows.accept(&arrival) } else { Verdict::New };
-        if let (Some(Section::Hello(raw)), Verdict::New | Verdict::Unknown) = (first, verdict)
+        if verdict != Verdict::Repeated
+            && let Some(Section::Hello(raw)) = first
             && let Some(challenge) = Challenge::read(raw.get().nonce)
         {
             return Ok(Checked::Challenge { challenge, may_be_replay: verdict != Verdict::New });

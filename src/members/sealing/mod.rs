@@ -203,7 +203,8 @@ impl Members {
         &mut self,
         cx: &mut Context,
         datagram: &Datagram<'a>,
-        (sender, counter, binding): (&Sender, u64, &Binding),
+        sender: &Sender,
+        binding: &Binding,
         room: &'a mut [u8],
         check_extension: impl CheckExtension,
     ) -> Result<Option<Sections<'a>>, Dropped> {
@@ -224,13 +225,14 @@ impl Members {
                 send_whois(cx, sender.addr, datagram);
             }
         }
-        let is_hello = datagram.header.intro.is_some() && datagram.header.receiver.is_none();
+        let is_hello = datagram.header.is_first_contact();
         if is_hello && sender.slot.is_none() && matches!(body, Err(Dropped::Seal(SealDrop::Forged))) {
             // One in 255 other keys has the id of ours. Its owner must be told like all others.
             self.on_unopened(cx, sender.addr, datagram);
         }
         let sections = Sections::check_all(body?, check_extension)?;
         let (Some(key), Some(sealer)) = (key, &mut self.sealer) else { return Ok(Some(sections)) };
+        let counter = u64::from(binding.counter_high) << 32 | u64::from(datagram.header.counter);
         match sealer.check(cx, &self.table, datagram, sender, counter, sections)? {
             Checked::Fresh { cookie } => {
                 if let Some(cookie) = cookie {
@@ -299,13 +301,14 @@ impl Members {
     /// of a joining node, so that this node learns that the cluster exists.
     pub(crate) fn on_unopened(&mut self, cx: &mut Context, from: SocketAddr, datagram: &Datagram<'_>) {
         let (header, key) = (&datagram.header, datagram.sealed_by());
-        let is_hello = header.intro.is_some() && header.receiver.is_none();
-        if let (Phase::Joined, Some(key)) = (cx.phase(), key) {
-            // If this node has stopped using the key, it is the sender that has missed the change of keys.
-            if !self.sealer.as_ref().is_some_and(|sealer| sealer.choice().is_retired(key)) {
-                let topology = Topology { table: &self.table, roster: &self.roster, zones: &self.zones };
-                self.unopened.look_for_lockout(cx, topology, &self.forgotten, from, header, key);
-            }
+        let is_hello = header.is_first_contact();
+        // If this node has stopped using the key, it is the sender that has missed the change of keys.
+        if cx.phase() == Phase::Joined
+            && let Some(key) = key
+            && !self.sealer.as_ref().is_some_and(|sealer| sealer.choice().is_retired(key))
+        {
+            let topology = Topology { table: &self.table, roster: &self.roster, zones: &self.zones };
+            self.unopened.look_for_lockout(cx, topology, &self.forgotten, from, header, key);
         }
         let is_member = |slot: MemberSlot| self.table.get(slot).boot.tag() == header.boot_tag;
         let is_reported = match cx.phase() {

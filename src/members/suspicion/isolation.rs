@@ -22,6 +22,8 @@ use crate::wire::State;
 const SAMPLE_MAX: usize = 16;
 /// A member of the sample counts as unreachable after this many pings, one in each `ack_ceiling`.
 const PINGS: u32 = 3;
+/// The members of an address family count as silent after so many probe intervals without a datagram from any of them.
+const SILENT_INTERVALS: u32 = 30;
 
 /// The check whether this node reaches a majority. It runs while it has a sample.
 #[derive(Debug, Default)]
@@ -145,9 +147,6 @@ impl Members {
         cx.params.helper_nacks && zone.is_some_and(|zone| zone.last_sign_of_life() > self.suspicion(probe.target).since)
     }
 }
-
-/// The members of an address family count as silent after so many probe intervals without a datagram from any of them.
-const SILENT_INTERVALS: u32 = 30;
 
 /// Keeps a node from accusing members to whose address family it cannot send.
 ///

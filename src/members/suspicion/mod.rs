@@ -137,12 +137,16 @@ impl Members {
         let record = self.table.get_mut(slot).suspicion.take();
         self.suspicions.close(slot, record);
         self.zones.set_accused(slot, false);
-        record.into_iter().for_each(|record| cx.disarm(Timer::Suspicion(record)));
+        if let Some(record) = record {
+            cx.disarm(Timer::Suspicion(record));
+        }
         while let Some(next) = self.suspicions.next_waiting() {
             debug_assert_eq!(self.table.get(next).state, State::Suspect, "only suspects wait for a record");
             let record = self.suspicions.open(next);
             self.table.get_mut(next).suspicion = record;
-            self.suspicions.get_mut(record).into_iter().for_each(|suspicion| suspicion.begin(now, 0));
+            if let Some(suspicion) = self.suspicions.get_mut(record) {
+                suspicion.begin(now, 0);
+            }
             self.arm_suspicion(cx, next);
             self.probe(cx, next);
         }
@@ -281,7 +285,7 @@ impl Members {
             return;
         }
         if cx.params.any_proof && self.table.get(slot).heard_at > since {
-            self.postpone_for_life(cx, slot);
+            self.postpone_after_sign_of_life(cx, slot);
             return;
         }
         if self.needs_last_probe(cx, slot) {
@@ -296,7 +300,9 @@ impl Members {
             cx.counters.verdicts_put_off_by_doubt += 1;
             cx.arm(Timer::Suspicion(record), now + cx.params.probe_interval);
             // When the timer fires, probe the suspect once more. A helper in this probe may become the second accuser.
-            self.suspicion_mut(slot).into_iter().for_each(|suspicion| suspicion.evidence = Evidence::ProbeFailed);
+            if let Some(suspicion) = self.suspicion_mut(slot) {
+                suspicion.evidence = Evidence::ProbeFailed;
+            }
             self.announce_suspicion(cx, slot, None);
             return;
         }
@@ -335,7 +341,9 @@ impl Members {
             return;
         }
         cx.counters.last_questions += 1;
-        self.suspicion_mut(slot).into_iter().for_each(|suspicion| suspicion.evidence = Evidence::LastProbe);
+        if let Some(suspicion) = self.suspicion_mut(slot) {
+            suspicion.evidence = Evidence::LastProbe;
+        }
         self.probe(cx, slot);
         self.check_silent_zone(cx, slot);
     }
@@ -359,7 +367,7 @@ impl Members {
     /// If other suspects wait for a suspicion record, this suspect hands its record to the first of them, and waits
     /// itself. Otherwise a live suspect that never hears the accusation could hold a record for ever, and block
     /// verdicts on dead members.
-    fn postpone_for_life(&mut self, cx: &mut Context, slot: MemberSlot) {
+    fn postpone_after_sign_of_life(&mut self, cx: &mut Context, slot: MemberSlot) {
         let now = cx.now();
         cx.counters.verdicts_put_off_by_life += 1;
         if self.suspicions.is_any_waiting() {
@@ -368,8 +376,12 @@ impl Members {
             debug_assert_eq!(record, None, "the next suspect has the record");
         } else {
             let later = now + self.shortest_suspicion(cx);
-            self.suspicion_mut(slot).into_iter().for_each(|suspicion| suspicion.since = now);
-            self.table.get(slot).suspicion.into_iter().for_each(|record| cx.arm(Timer::Suspicion(record), later));
+            if let Some(suspicion) = self.suspicion_mut(slot) {
+                suspicion.since = now;
+            }
+            if let Some(record) = self.table.get(slot).suspicion {
+                cx.arm(Timer::Suspicion(record), later);
+            }
         }
         self.probe(cx, slot);
     }

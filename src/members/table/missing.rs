@@ -64,6 +64,12 @@ impl Entry {
     fn was_missing_for(&self, span: Span, at: Instant) -> bool {
         !self.departure.is_gone && self.since + span <= at
     }
+
+    /// Whether a roll call that began at `at` can write the member off: it has been missing for `retention`, and
+    /// `is_listed` does not find it in the member table.
+    fn is_due(&self, retention: Span, at: Instant, is_listed: impl Fn(NodeId) -> bool) -> bool {
+        self.was_missing_for(retention, at) && !is_listed(self.departure.id)
+    }
 }
 
 impl MissingMembers {
@@ -194,17 +200,17 @@ impl MissingMembers {
     /// this node. A member is due if it has been missing for `retention`, and `is_listed` does not find it in the table.
     pub fn call_roll(
         &mut self,
-        (now, retention): (Instant, Span),
+        now: Instant,
+        retention: Span,
         up: u32,
         heard_after: impl FnOnce(Instant) -> u32,
         is_listed: impl Fn(NodeId) -> bool,
     ) {
-        let Some((at, newcomers)) = self.open_roll_call((now, retention), up, &is_listed) else { return };
+        let Some((at, newcomers)) = self.open_roll_call(now, retention, up, &is_listed) else { return };
         if heard_after(at) * 2 <= up + self.count() {
             return;
         }
         let is_missing = |entry: &Entry| entry.was_missing_for(Span::ZERO, at);
-        let is_due = |entry: &Entry| entry.was_missing_for(retention, at) && !is_listed(entry.departure.id);
         for _ in 0..newcomers.min(self.newcomers) {
             if let Some(oldest) =
                 self.entries.iter_mut().filter(|entry| is_missing(entry)).min_by_key(|entry| entry.since)
@@ -212,7 +218,7 @@ impl MissingMembers {
                 oldest.departure.is_gone = true;
             }
         }
-        for entry in self.entries.iter_mut().filter(|entry| is_due(entry)) {
+        for entry in self.entries.iter_mut().filter(|entry| entry.is_due(retention, at, &is_listed)) {
             entry.departure.is_gone = true;
         }
         self.named = self.named().count() as u32;
@@ -227,12 +233,13 @@ impl MissingMembers {
     /// number of newcomers at that time.
     pub fn open_roll_call(
         &mut self,
-        (now, retention): (Instant, Span),
+        now: Instant,
+        retention: Span,
         up: u32,
         is_listed: impl Fn(NodeId) -> bool,
     ) -> Option<(Instant, u32)> {
         let (at, newcomers) = self.roll_call.unwrap_or((now, self.newcomers));
-        let is_due = |entry: &Entry| entry.was_missing_for(retention, at) && !is_listed(entry.departure.id);
+        let is_due = |entry: &Entry| entry.is_due(retention, at, &is_listed);
         let are_unnamed_due = self.unnamed > 0 && self.latest_at + retention <= at;
         let is_possible = self.count() > 0 && !self.outnumber(up);
         let is_needed = is_possible && (newcomers > 0 || are_unnamed_due || self.entries.iter().any(is_due));
@@ -307,7 +314,7 @@ mod tests {
     }
 
     fn call(list: &mut MissingMembers, secs: u64, up: u32, heard: u32) -> u32 {
-        list.call_roll((at(secs), RETENTION), up, |_| heard, |_| false);
+        list.call_roll(at(secs), RETENTION, up, |_| heard, |_| false);
         list.count()
     }
 
@@ -328,7 +335,7 @@ mod tests {
             assert_eq!(call(&mut without(2), secs, up, heard), left, "{why}");
         }
         let mut list = without(2);
-        list.call_roll((at(61), RETENTION), 3, |_| 3, |member| member == id(1));
+        list.call_roll(at(61), RETENTION, 3, |_| 3, |member| member == id(1));
         assert!(list.named().eq([missing(1)]), "a member counts while the table has it");
     }
 

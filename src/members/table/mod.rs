@@ -7,7 +7,7 @@ mod changes;
 mod fingerprint;
 mod member;
 pub(crate) mod missing;
-mod ring;
+pub(super) mod ring;
 mod room;
 mod roster;
 mod tags;
@@ -508,6 +508,11 @@ impl Table {
             }
             Receiver::Stranger(boot) => (None, boot),
         }
+    }
+
+    /// Returns the receiver's slot in the member table, as [`Table::resolve`] does.
+    pub(crate) fn slot_of(&self, receiver: Receiver) -> Option<MemberSlot> {
+        self.resolve(receiver).0
     }
 
     /// Returns the slot of a member and its boot id, which shows later whether the slot still holds the same instance.

@@ -112,20 +112,21 @@ impl MemberRing {
 
     /// Returns the members of these groups, roughly in the order of their ids.
     pub fn members(&self, table: &Table, groups: Groups) -> impl Iterator<Item = MemberSlot> {
-        self.between(table, (NodeId::from_u64(0), NodeId::from_u64(u64::MAX)), groups)
+        self.between(table, NodeId::from_u64(0), NodeId::from_u64(u64::MAX), groups)
     }
 
     /// Like [`MemberRing::members`], for the ids in `first..=last`.
     pub fn between(
         &self,
         table: &Table,
-        (first, last): (NodeId, NodeId),
+        first: NodeId,
+        last: NodeId,
         groups: Groups,
     ) -> impl Iterator<Item = MemberSlot> {
         let next = move |leaf: &usize| self.next_leaf(*leaf, Direction::Forward, groups);
         let leaves = core::iter::successors(Some(self.leaf_of(first)), next).map(|leaf| self.ids_of(leaf));
         let ranges = leaves.map(move |(from, to)| (from.max(first), to.min(last))).take_while(|(from, to)| from <= to);
-        ranges.flat_map(move |range| self.members_in(table, range, groups))
+        ranges.flat_map(move |(from, to)| self.members_in(table, from, to, groups))
     }
 
     /// Moves a member to a group.
@@ -137,8 +138,9 @@ impl MemberRing {
         self.lens[usize::from(former.0)] -= 1;
         self.lens[usize::from(group.0)] += 1;
         let mut node = self.leaf_of(table.get(slot).id);
+        let (first, last) = self.ids_of(node);
         let was_last =
-            former != Group::NONE && self.members_in(table, self.ids_of(node), Groups(former.bit())).next().is_none();
+            former != Group::NONE && self.members_in(table, first, last, Groups(former.bit())).next().is_none();
         let mut groups = self.tree[node] & !if was_last { former.bit() } else { 0 } | group.bit();
         while node > 0 && self.tree[node] != groups {
             self.tree[node] = groups;
@@ -175,12 +177,12 @@ impl MemberRing {
         let (mut leaf, mut has_wrapped, mut refused) = (self.leaf_of(of), false, 0);
         while refused < REFUSED_MAX {
             let (first, last) = self.ids_of(leaf);
-            let ahead = match direction {
+            let (from, to) = match direction {
                 _ if has_wrapped => (first, last),
                 Direction::Forward => (first.max(of), last),
                 Direction::Backward => (first, last.min(of)),
             };
-            let members = self.members_in(table, ahead, groups).map(|slot| (key(table.get(slot).id), slot));
+            let members = self.members_in(table, from, to, groups).map(|slot| (key(table.get(slot).id), slot));
             let members = members.filter(|(at, _)| (*at > key(of)) != has_wrapped).inspect(|_| refused += 1);
             let nearest = members.filter(|(_, slot)| wanted(*slot)).min();
             if let Some((_, slot)) = nearest {
@@ -213,7 +215,8 @@ impl MemberRing {
     fn members_in(
         &self,
         table: &Table,
-        (first, last): (NodeId, NodeId),
+        first: NodeId,
+        last: NodeId,
         groups: Groups,
     ) -> impl Iterator<Item = MemberSlot> {
         let is_there =
@@ -270,7 +273,7 @@ mod tests {
                 let of = [0, u64::MAX, rng.next_u64(), id(MemberSlot::new(rng.below(len)))][rng.below(4) as usize];
                 let range = (NodeId::from_u64(of), NodeId::from_u64(rng.next_u64()));
                 let inside = members().filter(|slot| (range.0..=range.1).contains(&table.get(*slot).id));
-                assert_eq!(ring.between(&table, range, groups).count(), inside.count());
+                assert_eq!(ring.between(&table, range.0, range.1, groups).count(), inside.count());
                 let wanted = |slot: MemberSlot| slot.number().is_multiple_of(one_in);
                 let find = |direction| ring.neighbour(&table, NodeId::from_u64(of), direction, groups, wanted);
                 let matching = || members().filter(|slot| wanted(*slot));

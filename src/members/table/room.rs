@@ -30,18 +30,25 @@ const NEWCOMERS_MAX: usize = 64;
 const FORGOTTEN_AT_ONCE: usize = 16;
 const FORGOTTEN_APART: Span = Span::millis(1);
 
+/// The room that the members that are up take in the table. The others give way.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RoomTaken {
+    pub members: u32,
+    /// The length of their names, zones and tags.
+    pub text_bytes: u32,
+}
+
 impl Table {
-    /// Returns the number of members that are up, and the length of their names, zones and tags. The others give way.
-    pub(crate) fn room_taken(&self, roster: &Roster) -> (u32, u32) {
-        (roster.up_len() + 1, roster.texts_up() + self.text_len(LOCAL_SLOT))
+    pub(crate) fn room_taken(&self, roster: &Roster) -> RoomTaken {
+        RoomTaken { members: roster.up_len() + 1, text_bytes: roster.texts_up() + self.text_len(LOCAL_SLOT) }
     }
 
     /// Warns if the table or the memory for texts has become nearly full. `before` is [`Self::room_taken`] before the last
     /// change.
-    pub(crate) fn warn_when_filling(&self, cx: &mut Context, roster: &Roster, before: (u32, u32)) {
-        let (members, texts) = self.room_taken(roster);
-        cx.warn_once(Capacity::Members, before.0, members, self.capacity());
-        cx.warn_once(Capacity::TextBytes, before.1, texts, self.text_bytes().1);
+    pub(crate) fn warn_when_filling(&self, cx: &mut Context, roster: &Roster, before: RoomTaken) {
+        let after = self.room_taken(roster);
+        cx.warn_once(Capacity::Members, before.members, after.members, self.capacity());
+        cx.warn_once(Capacity::TextBytes, before.text_bytes, after.text_bytes, self.text_bytes().1);
     }
 }
 
@@ -112,7 +119,7 @@ impl Members {
             Capacity::TextBytes => (table.text_bytes().0 / table.len(), table.text_bytes().1),
             Capacity::Members | Capacity::Origins => (table.len(), table.capacity()),
         };
-        let was_reported = cx.report_full(self.table.named(refused), capacity, (used, max));
+        let was_reported = cx.report_full(self.table.named(refused), capacity, used, max);
         if was_reported && capacity == Capacity::Members {
             self.probe_longest_silent(cx);
         }

@@ -137,7 +137,9 @@ impl Members {
         let contact = self.table.contact_mut(slot);
         if contact.rtt.smoothed() != member.rtt {
             contact.rtt = Rtt::UNKNOWN;
-            member.rtt.into_iter().for_each(|rtt| contact.rtt.add_sample(rtt));
+            if let Some(rtt) = member.rtt {
+                contact.rtt.add_sample(rtt);
+            }
         }
     }
 

@@ -17,6 +17,10 @@ use crate::wire::{Claim, Kind, RawClaim, State, Writer};
 use apply::UpdateSource;
 use queue::{ENDLESS, Form, UpdatePriority};
 
+/// In a mass failure, recent deaths are gossiped again. Recent means within this many times the time that an update
+/// needs to reach all members.
+const LATEST_DEATHS: u32 = 8;
+
 /// Queues updates about members for gossip, and decides how urgent each one is.
 impl Members {
     /// Queues a received update for gossip, unless it comes from a copy of a peer's table and is marked not to spread.
@@ -118,10 +122,6 @@ impl Members {
     }
 }
 
-/// In a mass failure, recent deaths are gossiped again. Recent means within this many times the time that an update
-/// needs to reach all members.
-const LATEST_DEATHS: u32 = 8;
-
 /// The classes of updates, the most urgent first. Each has a share of every datagram, so that no class can crowd out
 /// another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -208,7 +208,9 @@ impl Members {
                 self.gossip.note_sent(receiver, limits, UpdatePriority::of(claim.state, claim.incarnation));
             }
         }
-        if let (Some((form, sends)), false) = (self.gossip.get(LOCAL_SLOT), self.gossip.is_in_burst(LOCAL_SLOT)) {
+        if let Some((form, sends)) = self.gossip.get(LOCAL_SLOT)
+            && !self.gossip.is_in_burst(LOCAL_SLOT)
+        {
             self.write_update(cx, writer, LOCAL_SLOT, form, sends, limits);
         }
     }

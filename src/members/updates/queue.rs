@@ -228,11 +228,12 @@ impl UpdateQueue {
         mut write: impl FnMut(MemberSlot, u32) -> bool,
     ) {
         let Some((first, sends)) = self.least_sent(form) else { return };
-        let (priority, after) = (priority_of(first), |priority| self.after_count((form, sends), limits, priority));
+        let priority = priority_of(first);
+        let after = |priority| self.after_count(form, sends, limits, priority);
         debug_assert_eq!(after(UpdatePriority::Refutation), after(UpdatePriority::SuspicionRefutation));
         let priority_matters = after(UpdatePriority::Urgent) != after(UpdatePriority::Refutation);
         let to = after(priority).map(|(form, sends)| (form as usize, sends));
-        self.waiting.send_while((form as usize, sends), to, |slot| {
+        self.waiting.send_while(form as usize, sends, to, |slot| {
             (!priority_matters || priority_of(slot) == priority) && write(slot, sends)
         });
     }
@@ -244,7 +245,10 @@ impl UpdateQueue {
     /// cluster, many duplicates come from the same few senders. If all counted, this node would stop too early, and
     /// gossip would miss some members.
     pub fn note_received(&mut self, slot: MemberSlot, limits: [u32; 2], priority: UpdatePriority) {
-        let (Some((form, times)), 1..) = (self.get(slot), self.quiet_after) else { return };
+        if self.quiet_after == 0 {
+            return;
+        }
+        let Some((form, times)) = self.get(slot) else { return };
         match (form, priority) {
             (Form::Claim, UpdatePriority::Refutation)
                 if times >= self.piggyback_start && self.piggyback_start < self.quiet_after => {}
@@ -264,8 +268,8 @@ impl UpdateQueue {
     /// Counts a transmission or a receipt of an update. Depending on the new count, the update then changes its form or
     /// leaves the queue.
     fn count(&mut self, slot: MemberSlot, limits: [u32; 2], priority: UpdatePriority) {
-        let Some(status) = self.get(slot) else { return };
-        match self.after_count(status, limits, priority) {
+        let Some((form, times)) = self.get(slot) else { return };
+        match self.after_count(form, times, limits, priority) {
             Some((form, times)) => self.waiting.put(slot, form as usize, times),
             None => self.waiting.remove(slot),
         }
@@ -273,12 +277,7 @@ impl UpdateQueue {
 
     /// Returns the form and the count of an update after one more transmission or receipt, or `None` if it then leaves
     /// the queue.
-    fn after_count(
-        &self,
-        (form, times): (Form, u32),
-        limits: [u32; 2],
-        priority: UpdatePriority,
-    ) -> Option<(Form, u32)> {
+    fn after_count(&self, form: Form, times: u32, limits: [u32; 2], priority: UpdatePriority) -> Option<(Form, u32)> {
         let times = times + 1;
         let limit = match form {
             Form::Claim | Form::Piggyback => limits[Form::Claim as usize],

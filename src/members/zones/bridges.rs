@@ -16,6 +16,11 @@ use crate::members::table::{Direction, Group, Groups, LOCAL_SLOT, MemberRing, SI
 use crate::types::{NodeId, Rng, Span};
 use crate::wire::State;
 
+/// The [site](super::zone::Zone::site) of the members that have no zone.
+pub(crate) const NO_SITE: u8 = 0;
+
+const _: () = assert!(ZONES_MAX == SITES as usize);
+
 /// This node's bridges: the slots of the members through which it exchanges data with the other zones.
 pub(crate) type Bridges = ArrayVec<MemberSlot, { BRIDGES * ZONES_MAX }>;
 
@@ -121,7 +126,8 @@ impl Members {
             regrouped = if entered == Regrouped::AllMembers { entered } else { regrouped };
         }
         // A zone that was small only between `leave` and `enter` keeps its detour.
-        if let (Some((name, reach)), Some(zone)) = (detour, self.zones.get_mut(slot))
+        if let Some((name, reach)) = detour
+            && let Some(zone) = self.zones.get_mut(slot)
             && zone.name == name
             && zone.is_large()
         {
@@ -190,11 +196,6 @@ impl Members {
     }
 }
 
-/// The [site](super::zone::Zone::site) of the members that have no zone.
-pub(crate) const NO_SITE: u8 = 0;
-
-const _: () = assert!(ZONES_MAX == SITES as usize);
-
 /// Sorts the members that are up into the groups of the [ring](MemberRing), and names the groups that searches want.
 impl Zones {
     pub const fn ring(&self) -> &MemberRing {
@@ -207,7 +208,9 @@ impl Zones {
         self.ring.set(table, slot, group);
         // The choice of bridges depends on who is suspected.
         self.version = self.version.wrapping_add(1);
-        if let (Some(zone), State::Alive) = (self.get_mut(slot), table.get(slot).state) {
+        if table.get(slot).state == State::Alive
+            && let Some(zone) = self.get_mut(slot)
+        {
             zone.last_alive = slot;
         }
     }

@@ -28,11 +28,12 @@ use crate::wire::State;
 const RETRIES_IN_INTERVAL: u32 = 4;
 /// The number of near members that are asked to ping a zone which does not answer. On a slow link, one is asked.
 const NEAR_HELPERS: usize = 3;
-
-const _: () = assert!(NEAR_HELPERS + 2 <= HELPERS_MAX, "there is room for two helpers in other zones");
-
 /// The search for the member that was last known to be alive compares the one that its zone has noted with so many others.
 const COMPARED_MAX: usize = 64;
+/// The longest wait for an answer that the round-trip time to a zone can cause.
+const WAIT_MAX: Span = Span::secs(4);
+
+const _: () = assert!(NEAR_HELPERS + 2 <= HELPERS_MAX, "there is room for two helpers in other zones");
 
 impl Zones {
     /// Returns the time between two pings to a zone that does not answer this node.
@@ -54,6 +55,29 @@ impl Zones {
             Route::Unreachable { .. } => false,
         })
     }
+
+    /// Returns the time that an answer from a member's zone may take. Returns zero if the member is near, or if no
+    /// round trip to its zone has been measured.
+    pub(crate) fn far_timeout(&self, slot: MemberSlot) -> Span {
+        self.is_far(slot).then(|| self.get(slot)).flatten().map_or(Span::ZERO, |zone| timeout_by(zone.rtt))
+    }
+
+    /// Adds a round-trip time to the estimate for a member's zone, if that zone and this node's are distinct and large.
+    ///
+    /// Samples come rarely, so a few slow acks would delay the verdict about a lost zone for minutes. The estimate therefore
+    /// begins again if it gives a longer wait than `ack_ceiling`, and than this sample alone.
+    pub(crate) fn note_far_round_trip(&mut self, cx: &Context, slot: MemberSlot, rtt: Span) {
+        if !self.is_far(slot) {
+            return;
+        }
+        let Some(zone) = self.get_mut(slot) else { return };
+        let mut alone = Rtt::UNKNOWN;
+        alone.add_sample(rtt);
+        zone.rtt.add_sample(rtt);
+        if timeout_by(zone.rtt) > timeout_by(alone).max(cx.params.ack_ceiling) {
+            zone.rtt = alone;
+        }
+    }
 }
 
 impl Topology<'_> {
@@ -72,6 +96,12 @@ impl Topology<'_> {
         if let Some(slot) = alive.max_by_key(alive_at) {
             self.table.ping_without_probe(cx, slot);
         }
+    }
+
+    /// Returns the time to wait for an ack of a member, computed from the measured round-trip times.
+    pub(crate) fn ack_timeout(&self, cx: &Context, slot: MemberSlot) -> Span {
+        let p = &cx.params;
+        self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling).max(self.zones.far_timeout(slot))
     }
 }
 
@@ -164,7 +194,10 @@ impl Members {
     /// Pings a member that has come up in a zone which does not answer. The zone is probably being restarted, so the
     /// member gets time for two pings before it counts as unreachable.
     pub(super) fn check_newcomer(&mut self, cx: &mut Context, slot: MemberSlot) {
-        let (Some(at), true) = (self.zones.position(slot), self.zones.takes_part(slot)) else { return };
+        if !self.zones.takes_part(slot) {
+            return;
+        }
+        let Some(at) = self.zones.position(slot) else { return };
         let until = cx.now() + self.zones.retry_interval(at) + cx.params.probe_interval;
         let zone = &mut self.zones.all_mut()[at];
         if !zone.reach.answers() && zone.awaited_newcomer(cx.now()).is_none() && cx.is_member() {
@@ -263,7 +296,10 @@ impl Members {
             return;
         };
         self.end_probe_of(cx, slot);
-        let (Some(at), true) = (self.zones.position(slot), self.zones.is_far(slot)) else { return };
+        if !self.zones.is_far(slot) {
+            return;
+        }
+        let Some(at) = self.zones.position(slot) else { return };
         let (is_bridge, pause) = (self.zones.is_bridge(slot), self.zones.pause_between_pings(at));
         self.zones.note_silent(slot, pinged_at);
         let zone = &mut self.zones.all_mut()[at];
@@ -308,8 +344,10 @@ impl Members {
     }
 
     fn contact_sender(&mut self, cx: &mut Context, slot: MemberSlot) {
-        let may_ping = cx.phase() == Phase::Joined && self.zones.takes_part(slot);
-        let (Some(at), true) = (self.zones.position(slot), may_ping) else { return };
+        if cx.phase() != Phase::Joined || !self.zones.takes_part(slot) {
+            return;
+        }
+        let Some(at) = self.zones.position(slot) else { return };
         let pause = self.zones.pause_between_pings(at).max(cx.params.probe_interval);
         let zone = &mut self.zones.all_mut()[at];
         if zone.sender_ping_from <= cx.now() {
@@ -370,55 +408,7 @@ impl Members {
             }
         }
     }
-}
 
-/// The slots of the helpers that a probe asks together.
-pub(crate) type Helpers = ArrayVec<MemberSlot, HELPERS_MAX>;
-
-/// The longest wait for an answer that the round-trip time to a zone can cause.
-const WAIT_MAX: Span = Span::secs(4);
-
-/// Returns the wait that an estimate gives. A ping to another large zone is not repeated, so that is a quarter longer than the
-/// round-trip time even if it hardly varies.
-fn timeout_by(estimate: Rtt) -> Span {
-    let floor = estimate.smoothed().map_or(Span::ZERO, |rtt| (rtt + rtt / 4).min(WAIT_MAX));
-    estimate.timeout(floor, Span::ZERO, WAIT_MAX)
-}
-
-impl Zones {
-    /// Returns the time that an answer from a member's zone may take. Returns zero if the member is near, or if no
-    /// round trip to its zone has been measured.
-    pub(crate) fn far_timeout(&self, slot: MemberSlot) -> Span {
-        self.is_far(slot).then(|| self.get(slot)).flatten().map_or(Span::ZERO, |zone| timeout_by(zone.rtt))
-    }
-
-    /// Adds a round-trip time to the estimate for a member's zone, if that zone and this node's are distinct and large.
-    ///
-    /// Samples come rarely, so a few slow acks would delay the verdict about a lost zone for minutes. The estimate therefore
-    /// begins again if it gives a longer wait than `ack_ceiling`, and than this sample alone.
-    pub(crate) fn note_far_round_trip(&mut self, cx: &Context, slot: MemberSlot, rtt: Span) {
-        if !self.is_far(slot) {
-            return;
-        }
-        let Some(zone) = self.get_mut(slot) else { return };
-        let mut alone = Rtt::UNKNOWN;
-        alone.add_sample(rtt);
-        zone.rtt.add_sample(rtt);
-        if timeout_by(zone.rtt) > timeout_by(alone).max(cx.params.ack_ceiling) {
-            zone.rtt = alone;
-        }
-    }
-}
-
-impl Topology<'_> {
-    /// Returns the time to wait for an ack of a member, computed from the measured round-trip times.
-    pub(crate) fn ack_timeout(&self, cx: &Context, slot: MemberSlot) -> Span {
-        let p = &cx.params;
-        self.table.contact(slot).rtt.timeout(p.ack_floor, p.ack_prior, p.ack_ceiling).max(self.zones.far_timeout(slot))
-    }
-}
-
-impl Members {
     /// Handles an ack that belongs to no probe in flight. If it answers a ping to a far member that has timed out, it
     /// raises the round-trip estimate of the zone.
     pub(crate) fn on_late_ack(&mut self, cx: &mut Context, slot: MemberSlot) {
@@ -429,4 +419,14 @@ impl Members {
             self.zones.note_far_round_trip(cx, slot, rtt.min(self.topology().ack_timeout(cx, slot) * 2));
         }
     }
+}
+
+/// The slots of the helpers that a probe asks together.
+pub(crate) type Helpers = ArrayVec<MemberSlot, HELPERS_MAX>;
+
+/// Returns the wait that an estimate gives. A ping to another large zone is not repeated, so that is a quarter longer than the
+/// round-trip time even if it hardly varies.
+fn timeout_by(estimate: Rtt) -> Span {
+    let floor = estimate.smoothed().map_or(Span::ZERO, |rtt| (rtt + rtt / 4).min(WAIT_MAX));
+    estimate.timeout(floor, Span::ZERO, WAIT_MAX)
 }

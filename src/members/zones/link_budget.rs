@@ -49,7 +49,10 @@ impl Zones {
     /// Returns how long `bytes` bytes occupy this node's share of the link to a member; zero if that has no limit.
     #[must_use]
     pub fn time_to(&self, slot: MemberSlot, bytes: u64) -> Span {
-        self.get(slot).filter(|_| self.is_far(slot)).map_or(Span::ZERO, |zone| self.time_on_link(zone, bytes))
+        match self.get(slot) {
+            Some(zone) if self.is_far(slot) => self.time_on_link(zone, bytes),
+            Some(_) | None => Span::ZERO,
+        }
     }
 
     /// Returns the longest [`Zones::time_to`] of any member.

@@ -372,7 +372,9 @@ impl Zones {
         } else {
             self.accused.remove(slot)
         }
-        if let (true, Some(zone)) = (self.takes_part(slot), self.get_mut(slot)) {
+        if self.takes_part(slot)
+            && let Some(zone) = self.get_mut(slot)
+        {
             zone.accused = if is_accused { zone.accused + 1 } else { zone.accused - 1 };
         }
     }

@@ -86,12 +86,11 @@ impl Node {
     #[must_use]
     pub fn usage(&self) -> [(&'static str, u32, u32); 18] {
         let limits = &self.cx.params.limits;
-        let ((members, text_bytes), text_bytes_max) =
-            (self.members.table.room_taken(&self.members.roster), self.members.table.text_bytes().1);
+        let taken = self.members.table.room_taken(&self.members.roster);
         let (state_keys, state_owners, state_bytes) = self.state_used();
         [
-            ("members", members, limits.members),
-            ("text_bytes", text_bytes, text_bytes_max),
+            ("members", taken.members, limits.members),
+            ("text_bytes", taken.text_bytes, self.members.table.text_bytes().1),
             ("suspects", self.members.suspicions.len(), limits.suspects),
             ("probes", self.members.probes.len(), limits.probes),
             ("relays", self.members.relays.len(), limits.relays),

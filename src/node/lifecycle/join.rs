@@ -7,15 +7,17 @@ use crate::events::{Event, JoinRefusal, Notice};
 use crate::members::LOCAL_SLOT;
 use crate::members::admission::{UNASKED, is_refusal};
 use crate::members::join::JoinStep;
-use crate::members::join::pages::write_page;
+use crate::members::join::pages::{RequestedPages, write_page};
 use crate::members::join::walk::{MemberListWalk, PAGES_AT_ONCE, Supplier};
-use crate::members::messages::keys_kept;
 use crate::node::Node;
 use crate::node::extensions::write_record;
 use crate::state::join::bootstrap::Copied;
 use crate::state::messages::fold_notes::{self, RawFoldNotes};
-use crate::types::{DropReason, Phase, Refusal};
+use crate::types::{DropReason, Incarnation, Phase, Refusal};
 use crate::wire::{Cookie, RawCookie, RawHello, RawPageRequest, SeedStatus, Writer};
+
+/// A node whose table had no room for any member tries to join again after this many hello intervals.
+const NO_ROOM_WAIT: u32 = 600;
 
 impl Node {
     /// Adds seeds. An idle node begins to join, and a member looks for other parts of the cluster at the new seeds.
@@ -149,35 +151,62 @@ impl Node {
         self.members.join.follow_joining_seeds(&mut self.cx);
     }
 
-    /// Makes this node a member, and announces it to the others. Its new generation is one above the highest generation
-    /// of its name that is known, from the member tables of others or from the replicated state.
+    /// Makes this node a member, and announces it to the others.
     fn become_member(&mut self) {
         debug_assert_eq!(self.cx.phase(), Phase::Joining, "only a joining node becomes a member");
-        let own = self.members.table.get(LOCAL_SLOT).incarnation;
-        let held = self.members.join.names.highest_held().map_or(own, |held| held.max(own));
-        let Some(incarnation) =
-            held.max(self.states.generations.highest(self.states.reader(), self.cx.me.id, held)).next_life()
-        else {
-            return;
-        };
+        // The two steps that can fail come before all others.
+        let Some(incarnation) = self.incarnation_as_member() else { return };
         if !self.accept_member_list() {
             return;
         }
+        // The later steps judge the seeds by the members of the snapshot, and send hellos to these. So a node that has
+        // been moved to another cluster forgets them first.
         self.members.join.forget_cluster_if_moved(&self.members.table);
+
+        // From here on, the components read the phase to decide what they send and which timers they start.
         self.members.set_phase(&mut self.cx, Phase::Joined);
+        self.begin_replicating();
+        // The announcement and the fingerprint are made from this node's entry in its table.
+        self.enter_own_table(incarnation);
+        self.announce_membership();
+        self.begin_getting_ready();
+        self.cx.emit(Event::Joined { members: self.members.roster.up_count() });
+    }
+
+    /// Returns the incarnation with which this node becomes a member, or `None` if its name has no generation left. The
+    /// generation is one above the highest one that is known, from the member tables of others or from the replicated
+    /// state.
+    fn incarnation_as_member(&self) -> Option<Incarnation> {
+        let own = self.members.table.get(LOCAL_SLOT).incarnation;
+        let held = self.members.join.names.highest_held().map_or(own, |held| held.max(own));
+        let in_state = self.states.generations.highest(self.states.reader(), self.cx.me.id, held);
+        held.max(in_state).next_life()
+    }
+
+    /// Begins to receive rumors, and ends the first copy of the replicated state: gossip and repair keep it up to date.
+    fn begin_replicating(&mut self) {
         let seed = self.witness_slot();
         self.rumors.begin_receiving_rumors(&mut self.cx, &self.members, seed);
         self.states.end_first_transfer(&mut self.cx);
+    }
+
+    /// Makes this node alive in its own table, and drops all join targets but the seeds.
+    fn enter_own_table(&mut self, incarnation: Incarnation) {
         self.members.take_incarnation(&mut self.cx, incarnation);
+        // This reads the new generation from the table, and drops the ephemeral keys of the earlier ones.
         self.states.on_owner_up(&mut self.cx, &self.members, LOCAL_SLOT);
+    }
+
+    /// Tells the cluster, the seeds and the members of the snapshot about this node, and starts the timers of a member.
+    /// The members of the snapshot become join targets again, so this must follow [`Node::enter_own_table`].
+    fn announce_membership(&mut self) {
         let known_at = self.members.begin_membership(&mut self.cx);
+        // The first request for votes waits until the voters should know this node.
         if let Some(fences) = &mut self.fences {
             fences.begin(&mut self.cx, known_at);
         }
         self.members.introduce_to_seeds(&mut self.cx);
         self.members.restart_recall(&mut self.cx);
-        self.begin_getting_ready();
-        self.cx.emit(Event::Joined { members: self.members.roster.up_count() });
     }
 
     /// Begins to fetch the member list from a member: to join the cluster, or to merge after a partition.
@@ -273,9 +302,6 @@ impl Node {
     }
 }
 
-/// A node whose table had no room for any member tries to join again after this many hello intervals.
-const NO_ROOM_WAIT: u32 = 600;
-
 /// Notes the processes that may hold writes of shared keys although they are not up, and tells a joiner of the last
 /// [fold](Node::folding).
 impl Node {
@@ -295,20 +321,16 @@ impl Node {
     }
 
     /// Writes a page of the member list. If there are [notes](fold_notes), the first page has these instead of members.
-    pub(crate) fn write_page_with_notes(&mut self, outgoing: &Outgoing, page: (u64, u32, u8), writer: &mut Writer<'_>) {
-        let notes = self.states.fold_notes().filter(|_| page.1 == 0);
-        write_page(&mut self.cx, &self.members, outgoing, page, notes.is_some(), writer);
+    pub(crate) fn write_page_with_notes(
+        &mut self,
+        outgoing: &Outgoing,
+        requested: RequestedPages,
+        writer: &mut Writer<'_>,
+    ) {
+        let notes = if requested.cursor == 0 { self.states.fold_notes() } else { None };
+        write_page(&mut self.cx, &self.members, outgoing, requested, notes.is_some(), writer);
         if let Some(notes) = notes {
             write_record(writer, fold_notes::CODE, notes);
-        }
-    }
-
-    /// Adds a note to the leave message if this node has shared keys on disk that no other member has confirmed.
-    pub(crate) fn write_keys_kept(&self, writer: &mut Writer<'_>) {
-        let has_kept_keys = self.states.keeps_snapshots() && self.states.store.has_shared_keys();
-        if has_kept_keys && !self.has_handed_over() {
-            let written = writer.push_long_extension(keys_kept::CODE, &(), 0);
-            debug_assert!(written.is_some(), "the datagram is nearly empty");
         }
     }
 

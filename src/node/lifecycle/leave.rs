@@ -7,11 +7,13 @@ use crate::events::{Event, Notice};
 use crate::fences::Fences;
 use crate::life::handover::{Answers, Handing, Handover, KeyHandover};
 use crate::members::join::targets::TargetKind;
+use crate::members::messages::keys_kept;
 use crate::node::Node;
 use crate::state::join::peer_check::Scope;
 use crate::state::store::Budget;
 use crate::types::{Instant, Phase, Refusal, Span};
 use crate::wire::SeedStatus;
+use crate::wire::Writer;
 
 /// The time between two checks whether the rumors are handed over.
 const CHECK_EVERY: Span = Span::millis(10);
@@ -189,8 +191,18 @@ impl Node {
     }
 }
 
-/// The last work of a node that has left: it accounts for the rumors that it misses, and then reports the leave.
+/// The farewell, and the last work of a node that has left: it accounts for the rumors that it misses, and then reports
+/// the leave.
 impl Node {
+    /// Adds a note to the leave message if this node has shared keys on disk that no other member has confirmed.
+    pub(crate) fn write_keys_kept(&self, writer: &mut Writer<'_>) {
+        let has_kept_keys = self.states.keeps_snapshots() && self.states.store.has_shared_keys();
+        if has_kept_keys && !self.has_handed_over() {
+            let written = writer.push_long_extension(keys_kept::CODE, &(), 0);
+            debug_assert!(written.is_some(), "the datagram is nearly empty");
+        }
+    }
+
     /// Stops a node whose memory has failed. It sends no farewell, so the others take that for a crash.
     #[cold]
     pub(crate) fn stop_after_damage(&mut self) {

@@ -197,7 +197,8 @@ impl Node {
         let has_agreed = self.states.peer_check.take_agreed().is_some();
         let mut asked = readiness.tour.asked.filter(|slot| self.is_other_reachable(*slot));
         let mut asks_now = !has_agreed;
-        match last_status.filter(|_| has_agreed) {
+        let agreed_status = if has_agreed { last_status } else { None };
+        match agreed_status {
             Some((_, ReadyStatus::Ready)) => {
                 readiness.finish();
                 return None;

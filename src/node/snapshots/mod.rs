@@ -132,7 +132,7 @@ impl Snapshots {
     /// Notes a change of the membership, after which this node is a member together with others, or is not.
     pub const fn note_members(&mut self, has_others: bool) {
         self.changes += 1;
-        if let (Some(origin), true) = (&mut self.origin, has_others) {
+        if has_others && let Some(origin) = &mut self.origin {
             origin.confirm();
         }
     }
@@ -218,7 +218,8 @@ impl Node {
     fn base_to_continue(&self, snapshots: &Snapshots, facts: &Facts) -> Option<Base> {
         // Only the first record has the labels.
         let has_same_labels = snapshots.stored_facts.as_ref().is_some_and(|stored| stored.clusters == facts.clusters);
-        snapshots.base.filter(|_| has_same_labels && self.states.store.can_continue_copy())
+        let base = snapshots.base?;
+        (has_same_labels && self.states.store.can_continue_copy()).then_some(base)
     }
 
     fn facts(&self, snapshots: &Snapshots) -> Facts {
@@ -240,8 +241,11 @@ impl Node {
     /// waits for the next one.
     #[must_use]
     pub fn snapshot_due(&self) -> Option<Instant> {
-        // The last good snapshot must stay.
-        let snapshots = self.snapshots.as_ref().filter(|_| !self.states.is_damaged)?;
+        if self.states.is_damaged {
+            // The last good snapshot must stay.
+            return None;
+        }
+        let snapshots = self.snapshots.as_ref()?;
         match snapshots.stage {
             Stage::Idle => {}
             Stage::Writing(_) => return Some(self.cx.now()),

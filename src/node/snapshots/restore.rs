@@ -85,7 +85,7 @@ impl Node {
     /// node forgets the encryption keys that the snapshot shows as removed from the cluster.
     ///
     /// If the node has restored keys, and finds a cluster that they do not come from, it reports
-    /// [`JoinRefusal::ForeignFolder`](crate::JoinRefusal::ForeignFolder) and leaves.
+    /// [`JoinRefusal::ForeignFolder`] and leaves.
     ///
     /// A voter must be given the last snapshot that it has stored. After any other, call [`Node::note_restored_copy`].
     ///
@@ -360,7 +360,7 @@ impl Node {
 
     fn found_at(&self, sender: &Sender, held: Option<Held>, has_import: bool) -> Found {
         let members = &self.members;
-        let acquaintance = members.join.acquaintance(&self.cx, (&members.table, &members.forgotten), sender, held);
+        let acquaintance = members.join.acquaintance(&self.cx, &members.table, &members.forgotten, sender, held);
         Found { acquaintance, has_import }
     }
 
@@ -378,7 +378,7 @@ impl Node {
         if has_other_seed && !is_walking && self.cx.uptime() < KNOWN_SEED_WITHIN && self.is_other_cluster(found) {
             return false;
         }
-        if let Some(origin) = self.origin_mut().filter(|_| !is_walking) {
+        if !is_walking && let Some(origin) = self.origin_mut() {
             origin.supplier = found;
         }
         true
@@ -401,7 +401,7 @@ impl Node {
     pub(crate) fn note_memory_of(&mut self, sender: &Sender, held: Option<Held>) {
         let is_known =
             self.origin().is_some() && self.found_at(sender, held, false).acquaintance == Acquaintance::Process;
-        if let Some(origin) = self.origin_mut().filter(|_| is_known) {
+        if is_known && let Some(origin) = self.origin_mut() {
             origin.known = Some(sender.boot);
         }
     }

@@ -2,6 +2,8 @@
 
 use crate::context::{Message, Outgoing};
 use crate::members::LOCAL_SLOT;
+use crate::members::join::pages::RequestedPages;
+use crate::members::messages::HelloAnswer;
 use crate::members::probes::nonce;
 use crate::node::Node;
 use crate::state::messages::survey_of_logs::Question;
@@ -20,7 +22,7 @@ impl Node {
                 self.cx.put(writer, Kind::Ack, &RawAck { nonce: nonce.into() })
             }
             Message::PingRequest { target, nonce, budget } => {
-                self.members.table.write_ping_request(&mut self.cx, (target, nonce, budget), writer)
+                self.members.table.write_ping_request(&mut self.cx, target, nonce, budget, writer)
             }
             Message::Nack { nonce, reason } => self.cx.put(writer, Kind::Nack, &RawNack::new(nonce, reason)),
             Message::FastClaims => self.members.write_fast_claims(&mut self.cx, writer),
@@ -42,14 +44,15 @@ impl Node {
                 self.cx.put(writer, Kind::Hello, &hello);
             }
             Message::Cookie { nonce, asker, status } => {
-                let (has_import, logged) = (self.has_import(), || self.states.store.last_generation_of(asker));
-                self.members.write_cookie(&mut self.cx, logged, outgoing, (nonce, asker, status), has_import, writer);
+                let answer = HelloAnswer { nonce, asker, status, has_import: self.has_import() };
+                let logged = || self.states.store.last_generation_of(asker);
+                self.members.write_cookie(&mut self.cx, logged, outgoing, answer, writer);
             }
             Message::PageRequest { nonce, cookie, cursor, pages } => {
                 self.cx.put(writer, Kind::PageRequest, &RawPageRequest::new(nonce, cookie, cursor, pages))
             }
             Message::Pages { nonce, cursor, left } => {
-                self.write_page_with_notes(outgoing, (nonce, cursor, left), writer)
+                self.write_page_with_notes(outgoing, RequestedPages { nonce, cursor, left }, writer)
             }
             Message::Whois { counter } => self.cx.put(writer, Kind::Whois, &RawWhois { counter: counter.into() }),
             Message::Introduction => self.members.write_own_profile(&mut self.cx, writer),
@@ -58,9 +61,7 @@ impl Node {
                 self.members.table.write_death_notice(&mut self.cx, outgoing, subject, at, writer)
             }
             Message::Sums => self.cx.put(writer, Kind::Sums, &self.members.sums()),
-            Message::Listing { first, last } => {
-                self.members.write_listing(&mut self.cx, outgoing, (first, last), writer)
-            }
+            Message::Listing { first, last } => self.members.write_listing(&mut self.cx, outgoing, first, last, writer),
             Message::Want => self.members.exchange.write_wants(&mut self.cx, writer),
             Message::ProfileReply => self.members.exchange.write_profile_reply(
                 &mut self.cx,
@@ -70,7 +71,7 @@ impl Node {
                 writer,
             ),
             Message::Rumors => {
-                if let (Some(slot), _) = self.members.table.resolve(outgoing.receiver) {
+                if let Some(slot) = self.members.table.slot_of(outgoing.receiver) {
                     self.rumors.write_push(&mut self.cx, &self.members, slot, writer);
                 }
             }
@@ -84,7 +85,7 @@ impl Node {
                 self.rumors.write_rumor_ids(&mut self.cx, Kind::RumorFeedback, outgoing, writer)
             }
             Message::StreamTails => {
-                if let (Some(slot), _) = self.members.table.resolve(outgoing.receiver) {
+                if let Some(slot) = self.members.table.slot_of(outgoing.receiver) {
                     self.rumors.write_tails(&mut self.cx, &self.members, slot, writer);
                 }
             }
@@ -99,7 +100,7 @@ impl Node {
                 self.rumors.write_rumor_page(&mut self.cx, &self.members, nonce, from, writer)
             }
             Message::UrgentState => {
-                if let (Some(slot), _) = self.members.table.resolve(outgoing.receiver) {
+                if let Some(slot) = self.members.table.slot_of(outgoing.receiver) {
                     self.states.write_urgent_state(&mut self.cx, &self.members, slot, writer);
                 }
             }

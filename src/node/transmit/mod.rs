@@ -22,6 +22,13 @@ use crate::wire::{Binding, Header, MIN_MAX_DATAGRAM, Writer};
 /// The number of useless or forbidden messages after which a call returns without a datagram. An empty
 /// message of a gossip round may have passed over hundreds of rumors.
 const DISCARDED_MAX: u32 = 16;
+/// Rumors and replicated state are each guaranteed the free room of a datagram divided by this number.
+const RESERVED_PART: usize = 4;
+/// The number of recent datagrams whose receivers are remembered. A few are enough, because an ICMP port unreachable
+/// arrives within one round trip, which is short within a site.
+const RECENT: usize = 64;
+
+const _: () = assert!(RESERVED_PART > 2, "the two reserved parts leave room for updates");
 
 impl Node {
     /// Writes a message as a datagram. Returns `None` if the message has become useless or empty, or if a rate limit
@@ -76,7 +83,7 @@ impl Node {
             Some(key) => writer.seal(&binding, key),
             None => writer.finish(&binding),
         };
-        self.note_sent(message, slot, (len, room));
+        self.note_sent(message, slot, len, room);
         Some(Transmit { to: outgoing.to, len })
     }
 
@@ -94,7 +101,7 @@ impl Node {
     /// Returns the header of the next datagram, which has the packet counter `counter`. `boot` is the boot id of the
     /// receiver, if it is known. `unknown` is set if the receiver may not know this node.
     fn header(&self, message: Message, unknown: bool, boot: Option<BootId>, counter: u64) -> Header {
-        let (membership, state) = self.cx.division.fingerprints((self.members.fingerprint.root(), self.states.root()));
+        let (membership, state) = self.cx.division.fingerprints(self.members.fingerprint.root(), self.states.root());
         let introduces = message.is_for_outsiders() || unknown && !matches!(message, Message::Whois { .. });
         Header {
             cluster: self.cx.me.cluster.tag(),
@@ -117,7 +124,7 @@ impl Node {
 
     /// Counts a datagram of `len` bytes against the budgets, after it was written for the member at `slot`. `room` is
     /// the length that the path to the receiver permits.
-    fn note_sent(&mut self, message: Message, slot: Option<MemberSlot>, (len, room): (usize, usize)) {
+    fn note_sent(&mut self, message: Message, slot: Option<MemberSlot>, len: usize, room: usize) {
         let (now, is_immediate) = (self.cx.now(), message.is_immediate());
         debug_assert!(len <= room, "no datagram is longer than the path permits");
         debug_assert!(!is_immediate || len <= MIN_MAX_DATAGRAM, "probes fit every path");
@@ -135,7 +142,7 @@ impl Node {
             }
             // The pieces of questions have a fixed size, so they gain nothing from longer datagrams.
             if !matches!(message, Message::Extension(extension) if extension.code == question_piece::CODE) {
-                self.members.note_fill(&mut self.cx, slot, message, (len, room));
+                self.members.note_fill(&mut self.cx, slot, message, len, room);
             }
         }
     }
@@ -192,9 +199,8 @@ impl Node {
         }
         let mut discarded = 0;
         while let Some(outgoing) = &self.cx.next_outgoing() {
-            let transmit = self.write_datagram(outgoing, buf);
-            if transmit.is_some() {
-                return transmit;
+            if let Some(transmit) = self.write_datagram(outgoing, buf) {
+                return Some(transmit);
             }
             discarded += 1;
             // A node that has left takes no tick that would bring the driver back.
@@ -204,13 +210,11 @@ impl Node {
             }
         }
         while let Some(outgoing) = &self.questions.next_outgoing(&mut self.cx, &self.members) {
-            let transmit = self.write_datagram(outgoing, buf);
-            if let (Some(_), (Some(slot), _)) = (transmit, self.members.table.resolve(outgoing.receiver)) {
+            let Some(transmit) = self.write_datagram(outgoing, buf) else { continue };
+            if let Some(slot) = self.members.table.slot_of(outgoing.receiver) {
                 self.members.zones.note_overhead(self.cx.now(), slot);
             }
-            if transmit.is_some() {
-                return transmit;
-            }
+            return Some(transmit);
         }
         None
     }
@@ -232,11 +236,6 @@ struct Content {
     rumors: bool,
     state: bool,
 }
-
-/// Rumors and replicated state are each guaranteed the free room of a datagram divided by this number.
-const RESERVED_PART: usize = 4;
-
-const _: () = assert!(RESERVED_PART > 2, "the two reserved parts leave room for updates");
 
 /// Piggybacks membership updates, rumors and state on datagrams to members.
 ///
@@ -337,10 +336,6 @@ impl Node {
         }
     }
 }
-
-/// The number of recent datagrams whose receivers are remembered. A few are enough, because an ICMP port unreachable
-/// arrives within one round trip, which is short within a site.
-const RECENT: usize = 64;
 
 /// The slots of the members to which this node has recently sent datagrams. Their addresses are looked up only when an
 /// unreachable port is reported, not for every datagram.

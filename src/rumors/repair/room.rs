@@ -70,7 +70,7 @@ fn make_room(cx: &mut Context, members: &Members, rumors: &mut Rumors, newcomer:
     let is_retired = rumors.retire(cx, members, slot);
     if is_early || !is_retired {
         let max = cx.params.limits.origins;
-        cx.report_full(members.table.named(newcomer), Capacity::Origins, (max, max));
+        cx.report_full(members.table.named(newcomer), Capacity::Origins, max, max);
     }
     is_retired
 }

@@ -213,7 +213,9 @@ impl StateEntry<'_> {
         if step.is_none() {
             add(RawSequence::new(version).as_bytes());
         }
-        self.age_ms.into_iter().for_each(|age_ms| add(U32::new(age_ms).as_bytes()));
+        if let Some(age_ms) = self.age_ms {
+            add(U32::new(age_ms).as_bytes());
+        }
         if ttl_ms > 0 {
             add(U32::new(ttl_ms).as_bytes());
         }
@@ -482,7 +484,10 @@ impl Nature {
     /// is set.
     #[must_use]
     pub fn from_bits(bits: u8) -> Option<Self> {
-        let class = Class::from_code(bits & 3).filter(|_| bits & !Self::MASK == 0)?;
+        if bits & !Self::MASK != 0 {
+            return None;
+        }
+        let class = Class::from_code(bits & 3)?;
         Some(Self { class, durable: bits & 4 != 0, shared: bits & 8 != 0, removed: bits & 16 != 0 })
     }
 }

@@ -26,11 +26,11 @@
 //! 85  length of each `complete` in bytes u8
 //! 86  number of records of each listed bucket, u8 each
 //!  +  records, in the order of their buckets, each:
-//!      0  life in bits 0 to 3, owner in bits 4 to 15 of u16     2  check u8
+//!      0  generation in bits 0 to 3, owner in bits 4 to 15 of u16     2  check u8
 //!      3  complete, 1 to 6 bytes
 //! ```
 //! The section's count is the number of records plus one, because the part before them counts as a record. The entries
-//! of one generation (`life`) of an owner are called a log. There is one record for each log of which the sender holds
+//! of one generation of an owner are called a log. There is one record for each log of which the sender holds
 //! anything. The listing covers the owners whose id is in the range and in a listed bucket.
 //!
 //! To save space, a record has only as much data as distinguishes it from the others in its bucket:
@@ -48,7 +48,7 @@
 //! Section kind 24, state wants: asks for everything that some owners have written after a certain version.
 //!
 //! ```text
-//!  0  owner's node id u64       8  its life u32               12  after, 6 bytes
+//!  0  owner's node id u64       8  its generation u32         12  after, 6 bytes
 //! ```
 //! The answer consists of state pages of the requested generation (`life`). The first page begins at `after` or
 //! earlier.
@@ -346,7 +346,7 @@ pub struct LogDigest {
 }
 
 impl LogDigest {
-    /// Returns the record of a log, which is everything that one generation (`life`) of an owner has written.
+    /// Returns the record of a log, which is everything that one generation of an owner has written.
     /// `complete` is the version up to which no entry is missing. `sum` is the sum over the hashes of all entries that
     /// are old enough that all members should have them.
     #[must_use]
@@ -372,7 +372,7 @@ impl LogDigest {
         generation as u8 & GENERATION_MASK
     }
 
-    /// Returns whether the record may belong to the generation `life` or a later one. A listing contains only the
+    /// Returns whether the record may belong to this generation or a later one. A listing contains only the
     /// lowest 4 bits of a generation, which wrap around: up to 7 steps ahead count as later, and more as earlier.
     #[must_use]
     pub const fn is_as_late_as(&self, generation: u32) -> bool {

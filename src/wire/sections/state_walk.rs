@@ -4,8 +4,8 @@
 //! ```text
 //! request                                          span
 //!  0  nonce u64          8  cookie u64              0  nonce u64
-//! 16  owner's id u64    24  its life u32            8  owner's id u64, 16  its life u32, 20  after, 6 bytes
-//! 28  after, 6 bytes    34  datagrams u8           26  owner's id u64, 34  its life u32, 38  after, 6 bytes
+//! 16  owner's id u64    24  generation u32          8  owner's id u64, 16  generation u32, 20  after, 6 bytes
+//! 28  after, 6 bytes    34  datagrams u8           26  owner's id u64, 34  generation u32, 38  after, 6 bytes
 //! 35  zero u8                                      44  part u8         45  parts u8
 //! ```
 //! Entries are ordered by their owner, then by the owner's generation (`life`), then by their version. A point is a

@@ -5,7 +5,7 @@
 //! survey                                           surveyed
 //!  0  nonce u32                                     0  nonce u32
 //!  4  owner's node id u64                           4  complete, 6 bytes
-//! 12  its life u32                                 10  readiness u8     11  zero u8
+//! 12  its generation u32                           10  readiness u8     11  zero u8
 //!                                                  12  membership fingerprint u64
 //!                                                  20  rumors' fingerprint u64
 //!                                                  28  state fingerprint u64

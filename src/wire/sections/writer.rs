@@ -192,7 +192,10 @@ impl<'b> Writer<'b> {
     /// 255 records, so further ones are refused even if there is room.
     pub(crate) fn push_records(&mut self, kind: Kind, write: impl FnOnce(&mut Records<'_>)) -> u8 {
         debug_assert!(kind.holds_many());
-        let held = self.open.as_ref().filter(|_| self.can_grow(kind)).map(|open| open.count);
+        let held = match &self.open {
+            Some(open) if self.can_grow(kind) => Some(open.count),
+            Some(_) | None => None,
+        };
         let begin = (self.len + if held.is_some() { 0 } else { SECTION_HEADER }).min(self.max);
         let room = u8::MAX - held.unwrap_or(0);
         let mut records = Records { rest: &mut self.buf[begin..self.max], left: room };
@@ -359,7 +362,7 @@ impl<'b> Writer<'b> {
     pub fn seal(mut self, binding: &Binding, key: &Key) -> usize {
         debug_assert!(self.len <= self.max && self.check == check_len(Some(key.id())));
         self.end_section();
-        header::seal(self.buf, (self.header, self.len), binding, key)
+        header::seal(self.buf, self.header, self.len, binding, key)
     }
 
     /// Returns whether a further record of `kind` can be added to the last section, without a new section header.
