@@ -367,7 +367,7 @@ impl Builder {
         if let Some(dir) = &self.data_dir {
             all[0].set_data_dir(dir)?;
         }
-        let handle = spawn((all, handle), self.scheduling, |thread| {
+        let handle = spawn(all, handle, self.scheduling, |thread| {
             if let Some(host) = &self.host {
                 host.adopt(thread);
             }
@@ -377,7 +377,7 @@ impl Builder {
             handle.0.viewer.start_with(attributes).map_err(os("starting the thread that builds views"))?;
         }
         if let Some(lookup) = lookup {
-            lookup.follow(&handle, (&seeds, max), lacks)?;
+            lookup.follow(&handle, &seeds, max, lacks)?;
         }
         Ok(handle)
     }

@@ -1,5 +1,5 @@
-//! The options of a node's socket and its event loop: buffers, queues and the way in which the loop waits. None of them
-//! is visible to other nodes.
+//! The options of a node's socket and its event loop: buffers, queues, the way in which the loop waits, and the class of
+//! service of its datagrams. Other nodes need not have the same.
 
 use core::fmt;
 use core::net::{Ipv4Addr, SocketAddr};

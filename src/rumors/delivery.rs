@@ -81,14 +81,14 @@ impl Rumors {
     /// Begins to deliver the rumors of an origin up to a sequence number that were held back for in-order delivery.
     pub(super) fn deliver_held(&mut self, cx: &mut Context, origin: OriginSlot, to: u64) {
         let count = if self.releases.has(origin) { PER_ARRIVAL } else { step(cx) };
-        self.releases.release(cx, (&mut self.origins, &mut self.store, &self.subscriptions), (origin, to), count);
+        release(cx, self, origin, to, count);
     }
 
     /// Takes a step of one release.
     pub(crate) fn continue_releases(&mut self, cx: &mut Context) {
         if let Some(origin) = self.releases.pending.pop() {
             let (to, count) = (self.origins.get(origin).window.complete(), step(cx));
-            self.releases.release(cx, (&mut self.origins, &mut self.store, &self.subscriptions), (origin, to), count);
+            release(cx, self, origin, to, count);
             if self.releases.is_pending() {
                 cx.arm_earlier(Timer::HeldRumors, cx.now());
             }
@@ -222,7 +222,7 @@ const fn key(topic: Topic) -> NodeId {
     NodeId::from_u64((scatter(high ^ scatter(low)) as u64) << 32)
 }
 
-/// The rumors that are held back.
+/// The rumors that are held back behind a gap. If they are many, they are delivered in steps.
 ///
 /// Until the last one is out, newer rumors of the origin are held too. Each of these releases two older ones, so the
 /// backlog shrinks however fast they come.
@@ -233,6 +233,30 @@ pub(crate) struct Releases {
     count: u32,
     /// The origins whose release is not complete.
     pending: SlotSet<OriginSlot>,
+}
+
+/// Delivers at most `count` held rumors of an origin up to a sequence number, and notes if others are left.
+fn release(cx: &mut Context, rumors: &mut Rumors, origin: OriginSlot, to: u64, count: u32) {
+    let Rumors { releases, origins, store, subscriptions, .. } = rumors;
+    let from_first = releases.held.iter_from(|index| store.get(index).origin < origin);
+    let mut due = from_first.take_while(|index| place(store, *index) <= (origin, to));
+    let released: ArrayVec<u32, { STEP_MAX as usize }> = due.by_ref().take(count as usize).collect();
+    let is_complete = { due }.next().is_none();
+    if is_complete {
+        releases.pending.remove(origin);
+    } else {
+        releases.pending.insert(origin);
+        cx.arm_earlier(Timer::HeldRumors, cx.now());
+    }
+    for index in released {
+        releases.end_hold(origins, store, index);
+        // The program may have unsubscribed meanwhile.
+        if subscriptions.order(store.get(index).topic).is_some() {
+            cx.counters.rumors_delivered += 1;
+            let rumor = rumor_ref(origins, store, cx.now(), index);
+            cx.events.release(rumor, &mut cx.counters);
+        }
+    }
 }
 
 fn place(store: &RumorStore, index: u32) -> (OriginSlot, u64) {
@@ -289,35 +313,6 @@ impl Releases {
         self.count -= 1;
         if record.held == 0 {
             self.pending.remove(entry.origin);
-        }
-    }
-
-    /// Delivers at most `count` held rumors of an origin up to a sequence number, and notes if others are left.
-    fn release(
-        &mut self,
-        cx: &mut Context,
-        (origins, store, subscriptions): (&mut Origins, &mut RumorStore, &Subscriptions),
-        (origin, to): (OriginSlot, u64),
-        count: u32,
-    ) {
-        let from_first = self.held.iter_from(|index| store.get(index).origin < origin);
-        let mut due = from_first.take_while(|index| place(store, *index) <= (origin, to));
-        let released: ArrayVec<u32, { STEP_MAX as usize }> = due.by_ref().take(count as usize).collect();
-        let is_complete = { due }.next().is_none();
-        if is_complete {
-            self.pending.remove(origin);
-        } else {
-            self.pending.insert(origin);
-            cx.arm_earlier(Timer::HeldRumors, cx.now());
-        }
-        for index in released {
-            self.end_hold(origins, store, index);
-            // The program may have unsubscribed meanwhile.
-            if subscriptions.order(store.get(index).topic).is_some() {
-                cx.counters.rumors_delivered += 1;
-                let rumor = rumor_ref(origins, store, cx.now(), index);
-                cx.events.release(rumor, &mut cx.counters);
-            }
         }
     }
 }

@@ -31,8 +31,10 @@ pub(crate) const fn len_max(limits: &Limits) -> usize {
 
 /// Appends the next changed record, if its slot is in use. Returns the next position, or `None` at the end.
 pub(crate) fn store_next(
-    (origins, marks): (&mut Origins, &mut Marks),
-    (now, wall_ms): (Instant, u64),
+    origins: &mut Origins,
+    marks: &mut Marks,
+    now: Instant,
+    wall_ms: u64,
     cursor: StoreCursor,
     out: &mut Vec<u8>,
 ) -> Option<StoreCursor> {

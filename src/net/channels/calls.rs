@@ -2,7 +2,7 @@
 //!
 //! The caller allocates the call, with all that the closure captures and with room for the result. The event loop only
 //! borrows it. A caller always frees it: the same one, or a later one if the loop still had the call. So the closure
-//! must own its arguments, and must itself neither allocate nor free. `copies` has room for long results.
+//! must own its arguments, and must itself neither allocate nor free. [`Copies`] has room for long results.
 //!
 //! A call may take several *steps*. The loop goes on with its other work between them, but takes no other call of the queue.
 

@@ -1,8 +1,7 @@
-//! The event loop's end of the queues for events, notices and changes of keys. A full queue loses the newest items, and its
-//! reader learns how many.
+//! The queues for events, notices and changes of keys. A full queue loses the newest items, and its reader learns how many.
 //!
-//! The queues through which a second reader gets copies of events and notices, and the changes of the keys that it
-//! watches. That reader allocates them when it first comes.
+//! The program reads one queue of each kind. A second reader, the *tap*, gets copies of events and notices, and the
+//! changes of the keys that it watches. It allocates its queues when it first comes.
 
 use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::Acquire;

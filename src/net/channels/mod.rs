@@ -2,14 +2,12 @@
 //!
 //! | direction | queues | shared memory |
 //! |---|---|---|
-//! | handle to event loop | `calls` with `copies`, `publications`, `questions` | `departure` |
-//! | event loop to handle | `deliveries`, `changes`, `questions` | `member_snapshot`, `vitals`, `advertised`, `reports`, `storage` |
-//! | event loop to the thread that builds views | `view_feed`, `view_batch` | |
-//! | event loop to a second reader, which allocates the queues | `tap` | |
-//! | between the event loops of a node | `loop_group` | `counter_lead` |
+//! | handle to event loop | `calls`, `publications`, `questions` | `departure` |
+//! | event loop to handle | `deliveries`, `events`, `questions` | `member_snapshot`, `vitals`, `reports`, `storage` |
+//! | event loop to the thread that builds views | `view_feed` | |
+//! | between the event loops of a node | `loop_group` | `loop_group` |
 //!
-//! `shared` holds the shared memory of one node together, `lent` frees the memory of requests outside of the loop, and
-//! `ending` tracks the nodes of the process that are stopping.
+//! `shared` holds the shared memory of one node together, and `ending` tracks the nodes of the process that are stopping.
 
 pub(crate) mod calls;
 pub(crate) mod deliveries;

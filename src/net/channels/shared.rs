@@ -88,7 +88,8 @@ impl Shared {
     pub(crate) fn new(
         fixed: Fixed,
         addr: SocketAddr,
-        (clock, started): (Clock, Instant),
+        clock: Clock,
+        started: Instant,
         waker: WakeHandle,
         snapshot: Snapshot,
         reports: Reports,

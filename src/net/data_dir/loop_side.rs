@@ -4,7 +4,7 @@
 use core::sync::atomic::Ordering::Release;
 use std::sync::Arc;
 
-use super::{Finished, Job, wall_ms};
+use super::{BUFFER_LEN, Finished, Job, wall_ms};
 use crate::net::channels::storage::StorageStatus;
 use crate::net::lock_free::queue::Outlet;
 use crate::net::wakeups::mailbox::Sender;
@@ -16,23 +16,46 @@ const STEP_LEN: usize = 32 << 10;
 
 /// The queues to the writer thread, and the pool of free buffers.
 pub(crate) struct SnapshotSender {
-    pub(super) jobs: Sender<Job>,
-    pub(super) finished: Outlet<Finished>,
-    pub(super) ended_node: Sender<Node>,
+    jobs: Sender<Job>,
+    finished: Outlet<Finished>,
+    ended_node: Sender<Node>,
     /// A stack of the free buffers. All buffers together have room for a whole snapshot.
-    pub(super) free: Vec<Box<[u8]>>,
+    free: Vec<Box<[u8]>>,
     /// The number of jobs that the thread has not returned yet.
-    pub(super) in_flight: usize,
+    in_flight: usize,
     /// The number of snapshots that could not be stored so far.
-    pub(super) attempt: u64,
+    attempt: u64,
     /// The buffer that is being filled, and the part that it holds so far.
-    pub(super) filling: Option<(SnapshotPart, Box<[u8]>)>,
-    pub(super) pace: Pace,
-    pub(super) watchdog: Watchdog,
-    pub(super) status: Arc<StorageStatus>,
+    filling: Option<(SnapshotPart, Box<[u8]>)>,
+    pace: Pace,
+    watchdog: Watchdog,
+    status: Arc<StorageStatus>,
 }
 
 impl SnapshotSender {
+    /// Allocates this many `buffers` for the parts of snapshots.
+    pub(super) fn new(
+        now: Instant,
+        jobs: Sender<Job>,
+        finished: Outlet<Finished>,
+        ended_node: Sender<Node>,
+        buffers: usize,
+        status: Arc<StorageStatus>,
+    ) -> Self {
+        Self {
+            jobs,
+            finished,
+            ended_node,
+            free: (0..buffers).map(|_| vec![0; BUFFER_LEN].into_boxed_slice()).collect(),
+            in_flight: 0,
+            attempt: 0,
+            filling: None,
+            pace: Pace::default(),
+            watchdog: Watchdog::new(now),
+            status,
+        }
+    }
+
     /// Returns when the event loop has work for the data folder.
     pub(crate) fn due(&self, node: &Node) -> Instant {
         self.part_due(node).map_or(self.watchdog.due(), |at| at.min(self.watchdog.due()))
@@ -144,8 +167,6 @@ pub(super) const IN_FLIGHT_MAX: usize = 4;
 /// again as until then.
 const SPEED_UP: u32 = 4;
 
-/// The progress of the present snapshot.
-///
 /// Decides how much of a snapshot a round of the event loop copies.
 ///
 /// Usually a round takes one step, and only a few buffers wait for the disk. If the keys change faster than that, the
@@ -153,7 +174,7 @@ const SPEED_UP: u32 = 4;
 /// waiting for the disk, and takes more steps. Their number rises until it outruns the changes of one round. These are
 /// bounded, so the steps are too, whatever the size of the store.
 #[derive(Debug, Default)]
-pub(super) struct Pace {
+struct Pace {
     /// The number of bytes that were copied, including those of beginnings that were discarded.
     copied: u64,
     /// The value of `copied` when the snapshot fell behind.
@@ -204,17 +225,16 @@ enum Finding {
     Hangs,
 }
 
-/// Looks at the writer thread at regular intervals.
-///
-/// Decides when the data folder is checked, and when its disk counts as hanging.
+/// Looks at the writer thread at regular intervals. Decides when the data folder is checked, and when its disk counts as
+/// hanging.
 #[derive(Debug)]
-pub(super) struct Watchdog {
+struct Watchdog {
     due: Instant,
     busy_looks: u32,
 }
 
 impl Watchdog {
-    pub(super) fn new(now: Instant) -> Self {
+    fn new(now: Instant) -> Self {
         Self { due: now + LOOK_EVERY, busy_looks: 0 }
     }
 

@@ -28,7 +28,7 @@ use crate::net::system::clock::wall_ms;
 use crate::net::system::folders::survive_file_size_limit;
 use crate::net::wakeups::mailbox::{Receiver, from_loop};
 use crate::node::{Node, SnapshotPart};
-use loop_side::{IN_FLIGHT_MAX, Pace, Watchdog};
+use loop_side::IN_FLIGHT_MAX;
 
 pub(crate) use loop_side::SnapshotSender;
 
@@ -101,20 +101,7 @@ pub(crate) fn open(dir: &Path, node: &mut Node, shared: &Arc<Shared>) -> Result<
     let thread = thread::Builder::new().name("bruit-disk".to_owned());
     thread.spawn(move || writer.run()).map_err(os("starting the thread that writes the data folder"))?;
     shared.folder.get_or_init(|| Arc::clone(&status));
-    let free = (0..buffers).map(|_| vec![0; BUFFER_LEN].into_boxed_slice()).collect();
-    let watchdog = Watchdog::new(shared.now());
-    Ok(SnapshotSender {
-        jobs,
-        finished,
-        ended_node,
-        free,
-        in_flight: 0,
-        attempt: 0,
-        filling: None,
-        pace: Pace::default(),
-        watchdog,
-        status,
-    })
+    Ok(SnapshotSender::new(shared.now(), jobs, finished, ended_node, buffers, status))
 }
 
 /// Returns the state of a folder from which `node` has just been restored.

@@ -165,7 +165,8 @@ pub fn start_with(
     seeds: &[SocketAddr],
     options: &Options,
 ) -> Result<Handle, StartError> {
-    spawn(Loop::divided(loops, params, identity, seeds, options)?, Scheduling::default(), drop)
+    let (all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
+    spawn(all, handle, Scheduling::default(), drop)
 }
 
 /// Starts a node like [`start_with`], with a [data folder](crate::net::Builder::data_dir).
@@ -182,12 +183,13 @@ pub fn start_with_data_dir(
 ) -> Result<Handle, StartError> {
     let (mut all, handle) = Loop::divided(loops, params, identity, seeds, options)?;
     all[0].set_data_dir(dir)?;
-    spawn((all, handle), Scheduling::default(), drop)
+    spawn(all, handle, Scheduling::default(), drop)
 }
 
 /// Runs each event loop of a node on a new thread, and passes that thread to `adopt`.
 pub(crate) fn spawn(
-    (all, handle): (Vec<Loop>, Handle),
+    all: Vec<Loop>,
+    handle: Handle,
     scheduling: Scheduling,
     adopt: impl Fn(JoinHandle<()>),
 ) -> Result<Handle, StartError> {

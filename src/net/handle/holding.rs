@@ -175,7 +175,7 @@ impl Handle {
             let step = self.survey_turns().unless_hung_since(began, |turns| self.take_step(turns, waiter, kind))?;
             // The members that a stranded node reaches may lose against the others, whatever their share.
             let is_stranded = self.stranded().is_some();
-            if let Some((number, surveyed)) = step.filter(|_| !is_stranded) {
+            if !is_stranded && let Some((number, surveyed)) = step {
                 let surveyed = self.among_voters(surveyed);
                 if f64::from(surveyed.coverage.held) >= (share * f64::from(surveyed.coverage.of)).ceil() {
                     self.survey_turns().note_success(Instant::now(), number);
@@ -302,8 +302,6 @@ struct Running {
     readers: usize,
 }
 
-/// The running survey, and the number of calls that wait.
-///
 /// Lets any number of threads wait for their writes, although a node runs only one survey at a time.
 ///
 /// A survey of the node's last write covers all earlier ones. So a waiter reads any survey of its kind that has begun
@@ -384,7 +382,9 @@ impl SurveyTurns {
 
     /// Notes that the survey with this number has brought a waiter enough confirmations.
     pub fn note_success(&mut self, now: Instant, number: u64) {
-        if let Some(running) = self.running.filter(|_| number == self.begun) {
+        if number == self.begun
+            && let Some(running) = self.running
+        {
             self.needed[running.kind as usize] = now.duration_since(running.began);
         }
     }

@@ -67,12 +67,16 @@ impl Handle {
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
     pub fn join(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
-        let join = |seeds: Vec<_>| self.0.commands.request(move |turn| turn.input(Input::Join(&seeds)));
         if seeds.is_empty() {
-            return join(Vec::new());
+            return self.join_through(&[]);
         }
-        let needs_seed = |seed: &SocketAddr| self.0.shared.fixed.needs_seed(*seed);
-        seeds.chunks(SEEDS_PER_COMMAND).try_for_each(|some| join(some.iter().copied().filter(needs_seed).collect()))
+        seeds.chunks(SEEDS_PER_COMMAND).try_for_each(|some| self.join_through(some))
+    }
+
+    /// Sends one command with those of the seeds that the node needs.
+    fn join_through(&self, seeds: &[SocketAddr]) -> Result<(), CommandError> {
+        let needed: Vec<_> = seeds.iter().copied().filter(|seed| self.0.shared.fixed.needs_seed(*seed)).collect();
+        self.0.commands.request(move |turn| turn.input(Input::Join(&needed)))
     }
 
     /// Forgets the seeds that have not answered; see [`Node::forget_silent_seeds`](crate::Node::forget_silent_seeds).

@@ -134,6 +134,18 @@ pub(crate) struct Inner {
     all_rumors: OnceLock<Reader>,
 }
 
+/// The handles' ends of the queues to and from an event loop. [`Inner`] describes them.
+pub(crate) struct QueueEnds {
+    pub commands: Caller,
+    pub state: Caller,
+    pub events: Receiver<Event>,
+    pub notices: Receiver<Notice>,
+    pub changes: Receiver<Change>,
+    pub publisher: Publisher,
+    pub own_rumors: Reader,
+    pub questions: HandleEnds,
+}
+
 impl Inner {
     /// Adds the event loops that handle only rumors, and the reader of all event loops. Called once, before they run.
     pub(crate) fn add_loops(&self, loops: Vec<Handle>, mut all_rumors: Reader) {
@@ -184,14 +196,8 @@ impl fmt::Debug for Handle {
 
 /// # Identity, addresses and the fence
 impl Handle {
-    pub(crate) fn new(
-        shared: Arc<Shared>,
-        (commands, state): (Caller, Caller),
-        (events, notices, changes): (Receiver<Event>, Receiver<Notice>, Receiver<Change>),
-        (publisher, own_rumors): (Publisher, Reader),
-        viewer: Viewer,
-        questions: HandleEnds,
-    ) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, ends: QueueEnds, viewer: Viewer) -> Self {
+        let QueueEnds { commands, state, events, notices, changes, publisher, own_rumors, questions } = ends;
         let inner = Arc::new(Inner {
             desk: Arc::new(Desk::new(Arc::clone(&shared), questions)),
             shared,

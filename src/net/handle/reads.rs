@@ -85,7 +85,7 @@ pub(super) fn aggregate(caller: &Caller, key: &[u8], zone: Option<&str>) -> Resu
             let (members, next) = some_members(turn.node, first);
             for member in members.filter(|member| zone.as_ref().is_none_or(|zone| zone == member.zone)) {
                 let counts = member.is_self || member.state.is_up() && !turn.node.is_unreachable(member.id);
-                if let (true, Some(view)) = (counts, turn.node.state(turn.now, member.id, &key)) {
+                if counts && let Some(view) = turn.node.state(turn.now, member.id, &key) {
                     aggregate.add_value(view.value);
                 }
             }

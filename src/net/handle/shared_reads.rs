@@ -192,7 +192,7 @@ struct Size {
     entries_per_step: usize,
 }
 
-/// The part of a read that goes to the event loop and back.
+/// The part of a read of a large key that goes to the event loop and back, once for each step.
 ///
 /// The node notes the entries that change meanwhile, and these are copied again. Each step copies a few entries, and as many
 /// more as have changed since the last one. So the copy catches up, and its result is the key at the time of the last step.

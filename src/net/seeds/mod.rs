@@ -200,8 +200,8 @@ impl Named {
 
 /// The thread that resolves the seeds. It holds no [`Handle`] while it waits, since that would keep the node running.
 ///
-/// Finds the nodes to join through. The seeds' names are resolved again and again while the node runs, because the
-/// addresses of other members change. If a name leads to another cluster with the same label, the two clusters merge.
+/// The names are resolved again and again while the node runs, because the addresses of other members change. If a name
+/// leads to another cluster with the same label, the two clusters merge.
 /// An address to which no name leads any more stops being a seed, since another cluster may get it.
 struct Keeper<H> {
     host: H,
@@ -384,7 +384,8 @@ impl FirstLookup {
     pub(super) fn follow(
         self,
         handle: &Handle,
-        (given, max): (&[SocketAddr], usize),
+        given: &[SocketAddr],
+        max: usize,
         lacks: Lacks,
     ) -> Result<(), StartError> {
         let host = Program { node: Arc::downgrade(&handle.0), lacks, max, down: 0 };

@@ -170,7 +170,7 @@ impl Outbound {
 
     /// Adds the datagram that was written into [`Outbound::next`]. `family` is the address family of the socket. If
     /// such a socket cannot reach the destination, the datagram is lost and counted.
-    pub(crate) fn push(&mut self, (to, family): (SocketAddr, Family), len: usize, io: &mut IoCounters) {
+    pub(crate) fn push(&mut self, to: SocketAddr, family: Family, len: usize, io: &mut IoCounters) {
         debug_assert!(len <= self.stride);
         match family.reach(to) {
             Some(to) => {
@@ -389,7 +389,7 @@ mod tests {
             datagram.fill(len as u8);
             // All are for the first event loop of the receiver.
             datagram.iter_mut().skip(EVENT_LOOP_AT).take(1).for_each(|event_loop| *event_loop = 0);
-            outbound.push((to, port.family), len, io);
+            outbound.push(to, port.family, len, io);
         }
         assert!(outbound.next(MAX).is_none(), "a full batch has no next buffer");
         outbound.flush(&port.socket, calls, io);
@@ -466,7 +466,7 @@ mod tests {
             let mut send = |io: &mut IoCounters| {
                 for _ in 0..3 {
                     outbound.next(1_200).expect("room").fill(1);
-                    outbound.push((to.local_addr, from.family), 1_200, io);
+                    outbound.push(to.local_addr, from.family, 1_200, io);
                 }
                 outbound.flush(&from.socket, &mut calls, io);
                 assert_eq!(calls, Calls::Segments);
@@ -491,9 +491,9 @@ mod tests {
         let mut outbound = Outbound::new(4, 70_000);
         for (at, len) in [(to.local_addr, 1), (to.local_addr, 66_000), (to.local_addr, 2)] {
             outbound.next(70_000).expect("room")[..len].fill(len as u8);
-            outbound.push((at, from.family), len, &mut io);
+            outbound.push(at, from.family, len, &mut io);
         }
-        outbound.push(("[::1]:9".parse().expect("an address"), from.family), 3, &mut io);
+        outbound.push("[::1]:9".parse().expect("an address"), from.family, 3, &mut io);
         outbound.flush(&from.socket, &mut calls, &mut io);
         assert_eq!((io.sent, io.lost_too_long, io.lost_family, io.lost_other), (2, 1, 1, 0));
         assert_eq!(receive(&to, 8, &mut calls, &mut io), [(Received::Drained, vec![1, 2])]);

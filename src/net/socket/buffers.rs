@@ -1,9 +1,8 @@
 //! The buffers with which an event loop receives and sends. The nodes of the loop use them in turn. The buffers are
 //! empty when the turn passes to another node.
 //!
-//! The datagrams that were written but could not be sent yet. When a slow link has filled the socket's buffer, they
-//! wait here until there is room again. Meanwhile the node writes only probes, answers to probes, and announcements
-//! that it leaves the cluster.
+//! Datagrams that could not be sent by then, because a slow link has filled the socket's buffer, wait in the [`Backlog`] of
+//! their node. Meanwhile the node writes only probes, answers to probes, and announcements that it leaves the cluster.
 
 use core::net::SocketAddr;
 

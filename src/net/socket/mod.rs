@@ -104,7 +104,9 @@ impl BoundSocket {
 
     /// Marks all further datagrams with a DSCP class. A network in memory has none.
     pub(crate) fn set_dscp(&mut self, dscp: Dscp) -> Result<(), StartError> {
-        if let (Some(socket), true) = (self.socket.udp(), dscp != self.dscp) {
+        if dscp != self.dscp
+            && let Some(socket) = self.socket.udp()
+        {
             system::set_traffic_class(socket, self.family, dscp.traffic_class())
                 .map_err(os("setting the DSCP class"))?;
             self.dscp = dscp;

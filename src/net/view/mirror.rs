@@ -1,4 +1,5 @@
 //! Keeps a copy of a node's members and keys from the batches of its event loop, and makes views of it.
+//! [`Attributes`] decides which attributes these show.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -260,7 +261,7 @@ struct Source {
     kept_until: Option<Instant>,
 }
 
-/// The attributes of one member.
+/// Decides which attributes of one member views show. The entries that the node holds are not always fit to be shown:
 ///
 /// | the node | views |
 /// |---|---|
@@ -362,7 +363,7 @@ impl Attributes {
                 self.show(&key, None);
             }
             let is_final = is_self || self.has_groups && shown.is_some_and(|entry| entry.plain_hash.is_some());
-            if !upto.is_some_and(|upto| self.update_key(&key, (generation, upto), is_final, moment)) {
+            if !upto.is_some_and(|upto| self.update_key(&key, generation, upto, is_final, moment)) {
                 let source = self.sources.get(&key);
                 let check = if upto.is_some() { source.and_then(|source| source.missing_since) } else { None };
                 let expiry = source.and_then(|source| source.entry.expires);
@@ -383,7 +384,7 @@ impl Attributes {
 
     /// Shows the entry of a key, unless it follows the version `upto` of the member's present `generation`. With
     /// `is_final`, no successor of a missing entry can be on its way. Returns whether the key is up to date.
-    fn update_key(&mut self, key: &Key, (generation, upto): (u32, u64), is_final: bool, moment: &Moment) -> bool {
+    fn update_key(&mut self, key: &Key, generation: u32, upto: u64, is_final: bool, moment: &Moment) -> bool {
         let shown = self.sources.get(key).map(|source| source.entry.stamp);
         let valid = self.held.get(key).filter(|Held { entry, .. }| {
             entry.stamp.life == generation && shown.is_none_or(|shown| shown <= entry.stamp)
@@ -405,7 +406,7 @@ impl Attributes {
         }
         self.show(key, None);
         // The node may hold an older entry of the key, which counts from now on.
-        self.update_key(key, (generation, upto), is_final, moment)
+        self.update_key(key, generation, upto, is_final, moment)
     }
 
     fn show(&mut self, key: &Key, value: Option<(AttributeEntry, ViewValue)>) {

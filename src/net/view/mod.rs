@@ -1,7 +1,7 @@
 //! Views: the usable members with their attributes, and the shared keys, as one immutable value.
 //!
 //! ```text
-//!  event loop --changed slots--> thread: mirror, attributes --View--> published --> Handle::view, Views, Watch
+//!  event loop --changed slots--> thread (viewer, mirror) --View--> readers --> Handle::view, Views, Watch
 //! ```
 //! Successive views share all that has not changed (`map.rs`), so a change costs the same in a large store as in a
 //! small one, and so does the difference of two views.

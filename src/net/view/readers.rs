@@ -190,8 +190,6 @@ struct Latest {
     cursors: u64,
 }
 
-/// The latest view of a node.
-///
 /// Holds the latest view, and wakes the threads and tasks that wait for the next. The event loop never takes its lock.
 #[derive(Debug, Default)]
 pub(super) struct Published {

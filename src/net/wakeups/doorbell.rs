@@ -150,8 +150,6 @@ impl Doorbell {
     }
 }
 
-/// A flag that stays set.
-///
 /// A flag that is set once, and that any number of threads can wait for. Setting it never waits.
 #[derive(Debug, Default)]
 pub(crate) struct Latch {

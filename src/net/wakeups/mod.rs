@@ -3,7 +3,7 @@
 //! | sleeping thread | sleeps on | file |
 //! |---|---|---|
 //! | event loop | the selector (epoll) | `loop_waker.rs` |
-//! | reader, caller, or helper thread | its parked thread | `doorbell.rs`; with a queue `mailbox.rs`, with a flag `latch.rs` |
+//! | reader, caller, or helper thread | its parked thread | `doorbell.rs`; with a queue `mailbox.rs` |
 //! | reader with its own selector or async runtime | a pipe | `readiness.rs` |
 //!
 //! All three avoid lost wake-ups in the same way: the sleeper announces its sleep and then checks for work once more,

@@ -255,8 +255,10 @@ impl Node {
             Step::Rumors(cursor) => {
                 budget.spend(Budget::SEARCH);
                 writing.step = stored::store_next(
-                    (&mut self.rumors.origins, &mut self.rumors.marks),
-                    (self.cx.now(), wall_ms),
+                    &mut self.rumors.origins,
+                    &mut self.rumors.marks,
+                    self.cx.now(),
+                    wall_ms,
                     cursor,
                     out,
                 )

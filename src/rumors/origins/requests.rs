@@ -150,7 +150,7 @@ pub enum Cause {
 const LOSS_REPORTS_ENOUGH: usize = 4;
 /// To give up missing rumors before the retention time, this many requests must be answered without them. Members evict
 /// rumors in different orders, so a few may still have a rumor that the origin and most others have evicted.
-pub const REFUSALS_ENOUGH: u8 = 32;
+const REFUSALS_ENOUGH: u8 = 32;
 
 /// Counts the members that have reported that they cannot supply the missing rumors of an origin. A digest is such a
 /// report if it shows that its sender retains only later rumors.

@@ -138,7 +138,7 @@ impl StreamLinks {
     /// is younger than `settled`, peers with a shorter path than the parent's are not pruned either. Otherwise two
     /// nodes that have just become each other's parents could prune all other links, and get no more rumors.
     #[must_use]
-    pub fn may_prune(&self, now: Instant, (from, hops): (MemberSlot, u8), settled: Span) -> bool {
+    pub fn may_prune(&self, now: Instant, from: MemberSlot, hops: u8, settled: Span) -> bool {
         let parent = self.parent;
         if parent.slot == MemberSlot::NONE || !self.is_stream() {
             return true;
@@ -283,8 +283,8 @@ mod tests {
         let mut links = stream(MemberSlot::new(5));
         assert!(
             links.is_stream()
-                && links.may_prune(NOW, (MemberSlot::new(6), 2), Span::millis(50))
-                && !links.may_prune(NOW, (MemberSlot::new(5), 2), Span::millis(50))
+                && links.may_prune(NOW, MemberSlot::new(6), 2, Span::millis(50))
+                && !links.may_prune(NOW, MemberSlot::new(5), 2, Span::millis(50))
         );
         links.prune(MemberSlot::new(11));
         links.prune(MemberSlot::new(77));
@@ -337,11 +337,11 @@ mod tests {
     fn a_faster_peer_replaces_the_parent() {
         let mut links = stream(MemberSlot::new(5));
         (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some((MemberSlot::new(6), 2))));
-        assert!(!links.may_prune(NOW, (MemberSlot::new(5), 2), Span::millis(50)), "late a few times");
+        assert!(!links.may_prune(NOW, MemberSlot::new(5), 2, Span::millis(50)), "late a few times");
         links.note_rumor(NOW, Some((MemberSlot::new(6), 2)));
         assert!(
-            links.may_prune(NOW, (MemberSlot::new(5), 2), Span::millis(50))
-                && !links.may_prune(NOW, (MemberSlot::new(6), 2), Span::millis(50))
+            links.may_prune(NOW, MemberSlot::new(5), 2, Span::millis(50))
+                && !links.may_prune(NOW, MemberSlot::new(6), 2, Span::millis(50))
         );
     }
 
@@ -359,8 +359,8 @@ mod tests {
             (4, Span::ZERO, true, "longer"),
         ];
         for (hops, after, prunes, because) in cases {
-            assert_eq!(links.may_prune(NOW + after, (MemberSlot::new(6), hops), settled), prunes, "{because}");
+            assert_eq!(links.may_prune(NOW + after, MemberSlot::new(6), hops, settled), prunes, "{because}");
         }
-        assert!(!links.may_prune(NOW + Span::secs(9), (MemberSlot::new(5), 1), settled), "the parent never");
+        assert!(!links.may_prune(NOW + Span::secs(9), MemberSlot::new(5), 1, settled), "the parent never");
     }
 }

@@ -182,7 +182,8 @@ impl Rumors {
     pub(super) fn note_confirmation(
         &mut self,
         cx: &Context,
-        (origin, sender): (OriginSlot, Option<MemberSlot>),
+        origin: OriginSlot,
+        sender: Option<MemberSlot>,
         digest: &Digest,
     ) {
         if !self.is_own(cx, digest.origin, digest.boot) {
@@ -303,10 +304,8 @@ const MARKS_AFTER_THINNING: usize = MARKS_MAX * 3 / 4;
 /// their age divided by this number. The divisor is halved until few enough periods remain.
 const FINEST_PART: u32 = 64;
 
-/// The times and sequence numbers of some of this node's own rumors (marks), the oldest first.
-///
-/// A log of checkpoints (time, sequence number) of this node's own rumors, called *marks*. It tells a member which
-/// rumors were published before it joined, even after they have left the store.
+/// A log of checkpoints (time, sequence number) of this node's own rumors, called *marks*, the oldest first. It tells a
+/// member which rumors were published before it joined, even after they have left the store.
 ///
 /// The log has a fixed size, so older marks are thinned out. The error of an answer is a small fraction of the time
 /// that it looks back. A mark before a long pause stays, so answers about a pause are exact.

@@ -31,6 +31,14 @@ struct KnownRumors {
 /// The feedback for the sender of a datagram: the rumors in it that this node had already.
 type Feedback = ArrayVec<KnownRumors, 16>;
 
+/// The circumstances in which a new rumor has arrived.
+#[derive(Clone, Copy)]
+struct Arrival {
+    age: Span,
+    /// Whether this node knew of the rumor before.
+    was_missing: bool,
+}
+
 impl Rumors {
     /// Processes the rumors in a received datagram.
     ///
@@ -166,13 +174,13 @@ impl Rumors {
                 cx.counters.rumors_known += 1;
                 self.note_duplicate(cx, origin, sequence, rumor.class);
                 if rumor.asks && self.had_when_sent(cx, travel_time, origin, sequence, rumor.class) {
-                    self.add_feedback(cx, sender, origin, (sequence, rumor.hops), feedback);
+                    self.add_feedback(cx, sender, origin, sequence, rumor.hops, feedback);
                 }
             }
             Some(Marked::New) => {
                 let streams = Streams { members, origins: &self.origins, store: &self.store, arrived: self.arrived };
                 self.holes.note_overtaken(cx, streams, origin, sender.slot, sequence);
-                self.retain_rumor(cx, members, sender, origin, &rumor, (age, was_missing));
+                self.retain_rumor(cx, members, sender, origin, &rumor, Arrival { age, was_missing });
             }
             None => {}
         }
@@ -333,7 +341,6 @@ impl Rumors {
     }
 
     /// Retains and counts a new rumor, delivers it and starts its dissemination. The caller has marked it as received.
-    /// `was_missing` is set if this node knew of the rumor before.
     fn retain_rumor(
         &mut self,
         cx: &mut Context,
@@ -341,7 +348,7 @@ impl Rumors {
         sender: &Sender,
         origin: OriginSlot,
         rumor: &Rumor<'_>,
-        (age, was_missing): (Span, bool),
+        Arrival { age, was_missing }: Arrival,
     ) {
         let room = self.evict_for(cx, members, rumor.payload.len());
         let now = cx.now();
@@ -409,13 +416,14 @@ impl Rumors {
         cx: &Context,
         sender: &Sender,
         origin: OriginSlot,
-        (sequence, hops): (u64, u8),
+        sequence: u64,
+        hops: u8,
         feedback: &mut Feedback,
     ) {
         let now = cx.now();
         let (links, settled) = (&self.origins.get(origin).links, cx.params.gossip_interval);
         let hops = hops.saturating_add(1);
-        if sender.slot.is_none_or(|slot| !links.may_prune(now, (slot, hops), settled)) {
+        if sender.slot.is_none_or(|slot| !links.may_prune(now, slot, hops, settled)) {
             return;
         }
         let base = sequence - 1;
@@ -436,7 +444,9 @@ impl Rumors {
             let found = cx.handles(ids.origin).then(|| self.origins.find(ids.origin, ids.boot));
             let Some(origin) = found.flatten() else { continue };
             let record = self.origins.get_mut(origin);
-            if let (Some(slot), true) = (sender.slot, record.links.is_stream()) {
+            if let Some(slot) = sender.slot
+                && record.links.is_stream()
+            {
                 record.links.prune(slot);
             }
             for sequence in ids.sequences() {

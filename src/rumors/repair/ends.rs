@@ -2,7 +2,7 @@
 //!
 //! Digests and the fingerprint cover an origin that has died, left or restarted only for the retention time. A member
 //! that is away for longer would never learn that it has missed rumors. So each node sends a page of its ends to a random
-//! member in [rounds](super::ends). The receiver reports the rumors that it lacks as lost, and requests the next
+//! member in [rounds](EndRounds). The receiver reports the rumors that it lacks as lost, and requests the next
 //! page if this one had news.
 //!
 //! The age of an end is no estimate, but a lower bound: the time since a node had the rumor, or heard of it. So a
@@ -119,7 +119,7 @@ impl Rumors {
                 has_news |= self.on_end(cx, members, sender, end.last(), cx.now() - end.age());
             }
         }
-        if let (Some(oldest), true) = (ends.last(), has_news) {
+        if has_news && let Some(oldest) = ends.last() {
             let request = RawEndsRequest::new(Some((oldest.last().origin, oldest.last().boot)));
             // If the outbox is full, a later round makes up for it.
             let _queued = cx.try_push(members.table.outgoing(slot, request.into()));

@@ -52,6 +52,16 @@ struct Hole {
     due: Instant,
 }
 
+/// The beginning of a [`Hole`]: `witness` has shown that the rumors after `after` exist, up to `last`.
+#[derive(Clone, Copy)]
+struct Sighting {
+    origin: OriginSlot,
+    witness: Option<MemberSlot>,
+    after: u64,
+    last: u64,
+    patience: u8,
+}
+
 impl Hole {
     /// Returns the hole with a later request, if the last rumor of its stream has arrived less than `pause` ago.
     fn postponed(self, now: Instant, last_arrival: Instant, pause: Span) -> Option<Self> {
@@ -155,7 +165,7 @@ impl Holes {
         let (window, bits) = (&streams.origins.get(origin).window, streams.origins.bits(origin));
         let arrived = (0..sequence).rev().take(HOLE_LEN_MAX as usize + 1).find(|n| window.has(bits, *n));
         if let Some(after) = arrived.filter(|after| after + 1 < sequence) {
-            self.note_hole(cx, streams, origin, sender, (after, sequence - 1), 0);
+            self.note_hole(cx, streams, Sighting { origin, witness: sender, after, last: sequence - 1, patience: 0 });
         }
     }
 
@@ -170,20 +180,13 @@ impl Holes {
     ) {
         let record = streams.origins.get(origin);
         let patience = if record.links.parent() == sender { 0 } else { PATIENCE };
-        self.note_hole(cx, streams, origin, sender, (record.window.highest(), last), patience);
+        let after = record.window.highest();
+        self.note_hole(cx, streams, Sighting { origin, witness: sender, after, last, patience });
     }
 
-    /// Notes that `witness` has shown that the rumors after the sequence number `after` exist, up to `last`.
-    /// Does nothing unless they belong to an urgent stream and the witness is near.
-    fn note_hole(
-        &mut self,
-        cx: &mut Context,
-        streams: Streams<'_>,
-        origin: OriginSlot,
-        witness: Option<MemberSlot>,
-        (after, last): (u64, u64),
-        patience: u8,
-    ) {
+    /// Notes a hole. Does nothing unless its rumors belong to an urgent stream and the witness is near.
+    fn note_hole(&mut self, cx: &mut Context, streams: Streams<'_>, sighting: Sighting) {
+        let Sighting { origin, witness, after, last, patience } = sighting;
         let Some(witness) = witness.filter(|slot| can_ask(streams.members, *slot)) else { return };
         let is_small = last - after <= HOLE_LEN_MAX && self.budget.covers(streams.arrived, last - after);
         if !is_small || !cx.params.rumor_digests || !streams.is_urgent(origin) {

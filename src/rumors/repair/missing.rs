@@ -25,6 +25,9 @@ const CHECKS_IN_AN_INTERVAL: u32 = 16;
 /// The maximum number of origins that are checked for missing rumors in one call. If more are due, the timer fires
 /// again at once.
 const CHECKS_AT_ONCE: usize = 64;
+/// When a node that has just joined learns of an origin, it also looks for this many earlier rumors. Some of them may
+/// have been published after it joined.
+pub(crate) const START_LOOKS_BACK: u64 = 64;
 
 impl Rumors {
     /// Processes the digests in a received datagram. Each shows which rumors of an origin the sender has.
@@ -63,101 +66,43 @@ impl Rumors {
     pub(super) fn on_digest(&mut self, cx: &mut Context, members: &Members, sender: Sender, digest: &Digest) -> bool {
         let Some(origin) = self.origin_of_digest(cx, members, digest) else { return false };
         let record = self.origins.get(origin);
-        let highest = digest.complete + u64::from(digest.ahead);
+        let highest = highest_of(digest);
         if highest > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
             let is_own = self.is_own(cx, digest.origin, digest.boot);
             cx.note_implausible_rumor(is_own);
             return false;
         }
+        let comparison = Comparison { sender, origin, digest };
         if highest > record.window.highest() {
-            self.before_join.note_if_start_is_past(&mut self.origins, origin);
-            let streams = Streams { members, origins: &self.origins, store: &self.store, arrived: self.arrived };
-            self.holes.note_shown(cx, streams, origin, sender.slot, highest);
+            comparison.note_hole(cx, members, self);
         }
-        self.note_confirmation(cx, (origin, sender.slot), digest);
+        self.note_confirmation(cx, origin, sender.slot, digest);
         self.origins.note_shown(origin, highest, cx.now());
+        comparison.skip_rumors_before_join(cx, self);
         let record = self.origins.get_mut(origin);
-        if self.starting {
-            record.maybe_before_join = record.maybe_before_join.max(highest);
-        }
-        let lacking_to = supplied_after(digest);
-        let skipped_to = lacking_to.min(record.maybe_before_join);
-        self.skip_earlier_rumors(cx, origin, skipped_to);
-        let has_first_missing = (lacking_to..digest.complete).contains(&self.origins.get(origin).window.complete());
+        let has_first_missing = (supplied_after(digest)..digest.complete).contains(&record.window.complete());
         if has_first_missing {
-            self.origins.get_mut(origin).loss_reports = LossReports::default();
+            record.loss_reports = LossReports::default();
         } else {
-            self.weigh_as_loss_report(cx, members, sender, origin, digest);
+            comparison.weigh_as_loss_report(cx, members, self);
         }
         self.note_origin_change(cx, members, origin);
-        let (now, record) = (cx.now(), self.origins.get(origin));
-        let complete = record.window.complete();
-        let has_arrived = record.window.arrived_after(self.origins.bits(origin), complete);
-        // An inconsistent digest may set bits beyond its highest sequence number. These rumors are not missing.
-        let can_help = record.window.has_gap() && suppliable_after(digest, complete) & !has_arrived != 0;
-        let can_help = can_help && !self.holes.covers(origin, complete + 1);
-        if record.requests.expects_answer(now, sender.slot) {
+        if self.origins.get(origin).requests.expects_answer(cx.now(), sender.slot) {
             // The digest may be part of an answer that lacked requested rumors. Its bitmap `seen` may then show rumors
             // that the sender has evicted, so it must not cause another request to the same member.
             if !has_first_missing {
                 self.note_refusal(cx, members, origin, sender.slot);
             }
-        } else if can_help && record.requests.may_take_offer(now) && cx.has_budget() && members.table.is_member(&sender)
-        {
-            let message = Message::RumorWants { origin };
-            if !cx.try_push(Outgoing { to: sender.addr, receiver: sender.receiver(), message }) {
-                // The next digest or the next check of the origin causes another request.
-                return false;
-            }
-            cx.counters.rumors_asked += 1;
-            let due = self.note_request(cx, members, origin, sender.slot, Cause::Offer);
-            self.check_origin_by(cx, origin, due);
-            return true;
+            return false;
         }
-        false
-    }
-
-    /// Processes a digest whose sender cannot supply the first missing rumor of an origin.
-    fn weigh_as_loss_report(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        origin: OriginSlot,
-        digest: &Digest,
-    ) {
-        let (now, record, lacking_to) = (cx.now(), self.origins.get(origin), supplied_after(digest));
-        if lacking_to > record.window.complete() {
-            // Ask which rumors predate this node's join only if the digest is from the origin, or answers a request. A
-            // digest from a gossip round is no reason to ask.
-            let is_chosen = record.requests.expects_answer(now, sender.slot) || sender.id == record.id;
-            let asks = is_chosen && record.start == Start::Awaited && !self.starting;
-            if let (true, Some(slot)) = (asks, sender.slot) {
-                ask_for_start(cx, members, &self.origins, origin, slot, digest);
-            }
-            // The digest's count of stored rumors saturates. At `u16::MAX`, its sender may still have the missing
-            // rumors.
-            if digest.kept < u16::MAX {
-                self.note_loss_report(cx, members, sender, origin, lacking_to);
-            }
-        } else if digest.seen == 0 && record.requests.expects_answer(now, sender.slot) {
-            // The sender misses the same rumors as this node. If their origin was partitioned, every member misses
-            // them. So once the origin has reported them as lost, count this digest as such a report too: a longer wait
-            // would let the origin's later rumors expire as well. If the origin has died or left, first wait a while
-            // for members that hold the rumors to become reachable.
-            let patience = cx.params.rumor_retention / PATIENCE_PART;
-            let counts = record.is_up(cx, members) || record.gap.is_some_and(|gap| now.since(gap.since) >= patience);
-            if let (true, Some(up_to)) = (counts, record.loss_reports.of_origin()) {
-                self.note_loss_report(cx, members, sender, origin, up_to);
-            }
-        }
+        comparison.offers_missing_rumors(self) && comparison.request(cx, members, self)
     }
 
     /// Returns the slot of a digest's origin. Adds the origin if it is new and this node misses rumors of it. If this
     /// node has just joined, `Config::rumor_start` decides which rumor of the origin is the first that it receives.
     fn origin_of_digest(&mut self, cx: &mut Context, members: &Members, digest: &Digest) -> Option<OriginSlot> {
         let known = self.origins.find(digest.origin, digest.boot);
-        let highest = digest.complete + u64::from(digest.ahead);
+        let highest = highest_of(digest);
         let is_covered = |mark: Mark| match mark.standing {
             // An origin that is up or has rumors counts in the fingerprint, and an inherited mark does not.
             Standing::Inherited => {
@@ -261,7 +206,9 @@ impl Rumors {
             self.deliver_held(cx, origin, after);
         }
         self.note_origin_change(cx, members, origin);
-        if let (Some(highest), true) = (NonZeroU64::new(to), after < to) {
+        if after < to
+            && let Some(highest) = NonZeroU64::new(to)
+        {
             let since = cx.now() - cx.params.rumor_retention;
             self.origins.get_mut(origin).gap = Some(Gap { since, after, highest });
             self.check_origin_by(cx, origin, cx.now() + STEP_PAUSE);
@@ -443,6 +390,92 @@ impl Rumors {
     }
 }
 
+/// A digest of another member, and the slot of its origin. The methods are the steps of [`Rumors::on_digest`].
+struct Comparison<'a> {
+    sender: Sender,
+    origin: OriginSlot,
+    digest: &'a Digest,
+}
+
+impl Comparison<'_> {
+    /// Notes that the digest shows rumors beyond all that this node knows of. In a stream, they are a hole.
+    fn note_hole(&self, cx: &mut Context, members: &Members, rumors: &mut Rumors) {
+        rumors.before_join.note_if_start_is_past(&mut rumors.origins, self.origin);
+        let streams = Streams { members, origins: &rumors.origins, store: &rumors.store, arrived: rumors.arrived };
+        rumors.holes.note_shown(cx, streams, self.origin, self.sender.slot, highest_of(self.digest));
+    }
+
+    /// Skips the rumors that may be older than this node's join, as far as the sender cannot supply them.
+    fn skip_rumors_before_join(&self, cx: &mut Context, rumors: &mut Rumors) {
+        let record = rumors.origins.get_mut(self.origin);
+        if rumors.starting {
+            record.maybe_before_join = record.maybe_before_join.max(highest_of(self.digest));
+        }
+        let skipped_to = supplied_after(self.digest).min(record.maybe_before_join);
+        rumors.skip_earlier_rumors(cx, self.origin, skipped_to);
+    }
+
+    /// Processes a digest whose sender cannot supply the first missing rumor of an origin.
+    fn weigh_as_loss_report(&self, cx: &mut Context, members: &Members, rumors: &mut Rumors) {
+        let Self { sender, origin, digest } = *self;
+        let (now, record, lacking_to) = (cx.now(), rumors.origins.get(origin), supplied_after(digest));
+        if lacking_to > record.window.complete() {
+            // Ask which rumors predate this node's join only if the digest is from the origin, or answers a request. A
+            // digest from a gossip round is no reason to ask.
+            let is_chosen = record.requests.expects_answer(now, sender.slot) || sender.id == record.id;
+            let asks = is_chosen && record.start == Start::Awaited && !rumors.starting;
+            if asks && let Some(slot) = sender.slot {
+                ask_for_start(cx, members, &rumors.origins, origin, slot, digest);
+            }
+            // The digest's count of stored rumors saturates. At `u16::MAX`, its sender may still have the missing
+            // rumors.
+            if digest.kept < u16::MAX {
+                rumors.note_loss_report(cx, members, sender, origin, lacking_to);
+            }
+        } else if digest.seen == 0 && record.requests.expects_answer(now, sender.slot) {
+            // The sender misses the same rumors as this node. If their origin was partitioned, every member misses
+            // them. So once the origin has reported them as lost, count this digest as such a report too: a longer wait
+            // would let the origin's later rumors expire as well. If the origin has died or left, first wait a while
+            // for members that hold the rumors to become reachable.
+            let patience = cx.params.rumor_retention / PATIENCE_PART;
+            let counts = record.is_up(cx, members) || record.gap.is_some_and(|gap| now.since(gap.since) >= patience);
+            if counts && let Some(up_to) = record.loss_reports.of_origin() {
+                rumors.note_loss_report(cx, members, sender, origin, up_to);
+            }
+        }
+    }
+
+    /// Whether the sender can supply one of the first missing rumors, and the first is not requested as a hole.
+    fn offers_missing_rumors(&self, rumors: &Rumors) -> bool {
+        let window = &rumors.origins.get(self.origin).window;
+        // An inconsistent digest may set bits beyond its highest sequence number. These rumors are not missing.
+        if !window.has_gap() {
+            return false;
+        }
+        let complete = window.complete();
+        let has_arrived = window.arrived_after(rumors.origins.bits(self.origin), complete);
+        suppliable_after(self.digest, complete) & !has_arrived != 0 && !rumors.holes.covers(self.origin, complete + 1)
+    }
+
+    /// Requests the missing rumors from the sender, if the backoff and the budget permit it. Returns whether it has.
+    fn request(&self, cx: &mut Context, members: &Members, rumors: &mut Rumors) -> bool {
+        let Self { sender, origin, .. } = *self;
+        let is_due = rumors.origins.get(origin).requests.may_take_offer(cx.now());
+        if !is_due || !cx.has_budget() || !members.table.is_member(&sender) {
+            return false;
+        }
+        let message = Message::RumorWants { origin };
+        if !cx.try_push(Outgoing { to: sender.addr, receiver: sender.receiver(), message }) {
+            // The next digest or the next check of the origin causes another request.
+            return false;
+        }
+        cx.counters.rumors_asked += 1;
+        let due = rumors.note_request(cx, members, origin, sender.slot, Cause::Offer);
+        rumors.check_origin_by(cx, origin, due);
+        true
+    }
+}
+
 /// Returns a random member of another zone that may hold the rumors of the origin `id`. If the origin is up, the member
 /// is from the origin's zone. Returns `None` if the origin is up and not [far](Members::is_far).
 fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<MemberSlot> {
@@ -455,6 +488,11 @@ fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> O
         .roster
         .sample_all(&mut cx.rng, &mut drawn, |slot| members.zones.is_far(slot) && members.is_reachable(slot));
     drawn[..found].first().copied()
+}
+
+/// Returns the highest sequence number that the sender of a digest knows of.
+fn highest_of(digest: &Digest) -> u64 {
+    digest.complete + u64::from(digest.ahead)
 }
 
 /// Returns the sequence number up to which the sender of a digest can supply no rumor.
@@ -475,7 +513,3 @@ fn suppliable_after(digest: &Digest, base: u64) -> u64 {
         has | u64::from(can_supply) << i
     })
 }
-
-/// When a node that has just joined learns of an origin, it also looks for this many earlier rumors. Some of them may
-/// have been published after it joined.
-pub(crate) const START_LOOKS_BACK: u64 = 64;

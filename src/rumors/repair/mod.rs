@@ -2,13 +2,14 @@
 //!
 //! | mechanism | decides | connected in |
 //! |---|---|---|
-//! | `before_join` | which missing rumors predate this node's join, and when a loss is reported | `start`, `missing` |
+//! | `before_join` | which missing rumors predate this node's join, and when a loss is reported | `pages`, `missing` |
 //! | `walk` | when the digests of all origins are fetched from a peer | `pages` |
 //! | `holes` | when the rumors that are missing from a stream are requested | `missing` |
-//! | `end_rounds` | when the last sequence numbers of departed origins are gossiped | `ends` |
+//! | `EndRounds` | when the last sequence numbers of departed origins are gossiped | `ends` |
 //!
 //! Each mechanism owns its data, and knows neither [`Rumors`] nor another mechanism. This file has the connections that
-//! are a single call. `missing`, `closing`, `digests`, `room` and `supply` work on the table of origins and on the store.
+//! are a single call, and the size and the waits of requests. `missing`, `closing`, `digests`, `room` and `supply` work on
+//! the table of origins and on the store.
 
 pub(super) mod before_join;
 pub(super) mod closing;

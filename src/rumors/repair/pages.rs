@@ -1,8 +1,7 @@
 //! Sends and processes the messages of [walks](super::walk): requests for digests, and the pages that answer them.
 //!
-//! Finds the sequence number at which each origin's rumors begin for a node that has just joined. For this, the node
-//! fetches the digests of all origins from a member (see `pages`), first from its seed. Until then it can only guess,
-//! and may miss rumors without a report.
+//! The first walk of a node that has just joined, usually at its seed, finds the sequence number at which each origin's
+//! rumors begin for it. Until then it can only guess, and may miss rumors without a report.
 //!
 //! A member that has just joined as well knows too few origins. It does not answer, and the node tries another one. If
 //! no member answers in time, the node assumes that all have just joined, and that nothing was published before. It

@@ -78,7 +78,9 @@ impl Rumors {
                 continue;
             };
             // A request of the origin itself is a poll.
-            if let Some(slot) = sender.slot.filter(|_| sender.id != ids.origin) {
+            if let Some(slot) = sender.slot
+                && sender.id != ids.origin
+            {
                 self.origins.get_mut(origin).links.graft(slot);
                 self.speedup.requested +=
                     u64::from(if members.zones.is_far(slot) { 0 } else { ids.which.count_ones() });
@@ -94,7 +96,7 @@ impl Rumors {
     pub(crate) fn write_supply(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
         let mut next = outgoing.message;
         while let Message::RumorSupply { origin, base, which } = next {
-            let left = self.write_supply_of(cx, (origin, base, which), writer);
+            let left = self.write_supply_of(cx, origin, base, which, writer);
             if left != 0 {
                 let message = Message::RumorSupply { origin, base, which: left };
                 let queued = cx.push_answer(Outgoing { message, ..*outgoing });
@@ -116,7 +118,9 @@ impl Rumors {
     fn write_supply_of(
         &mut self,
         cx: &mut Context,
-        (origin, base, which): (OriginSlot, u64, u64),
+        origin: OriginSlot,
+        base: u64,
+        which: u64,
         writer: &mut Writer<'_>,
     ) -> u64 {
         let now = cx.now();
@@ -177,7 +181,10 @@ impl Rumors {
             return cx.counters.count_drop(DropReason::UnknownSender);
         }
         let is_own = cx.handles(id) && self.is_own(cx, id, boot);
-        let Some(own) = self.origins.find(id, boot).filter(|_| is_own) else { return };
+        if !is_own {
+            return;
+        }
+        let Some(own) = self.origins.find(id, boot) else { return };
         let at = cx.now() - request.ago();
         let sequence = if self.origins.get(own).last_published < at {
             self.origins.get(own).window.complete()

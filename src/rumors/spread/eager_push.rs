@@ -155,7 +155,7 @@ impl Rumors {
             // Each origin sends its rumors to other zones itself, so this peer gets only this node's own rumors.
             return self.is_own(cx, origin.id, origin.boot);
         }
-        self.is_for_near_peer(cx, index, (peer.slot, peer.id), || peer.is_eager)
+        self.is_for_near_peer(cx, index, peer.slot, peer.id, || peer.is_eager)
     }
 
     /// Whether the rumor at `index` is pushed to a member that is not [far](Members::is_far). `is_eager` returns
@@ -164,7 +164,8 @@ impl Rumors {
         &self,
         cx: &Context,
         index: u32,
-        (slot, id): (MemberSlot, NodeId),
+        slot: MemberSlot,
+        id: NodeId,
         is_eager: impl FnOnce() -> bool,
     ) -> bool {
         let entry = self.store.get(index);

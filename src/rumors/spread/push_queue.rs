@@ -282,12 +282,10 @@ impl PushQueue {
 /// The maximum number of bytes that are kept. This covers a datagram that fills an Ethernet frame.
 const BYTES_MAX: usize = 1_472;
 
-/// The first rumors of the current batch, as they were written into a datagram.
-///
 /// Caches the encoded form of the first rumors of a push batch. Most peers of a batch get the same rumors, so the
 /// datagrams to later peers copy these bytes instead of encoding them again.
 #[derive(Debug)]
-pub struct BatchHead {
+struct BatchHead {
     /// The number of rumors in `records`. 0 if none are kept.
     count: u8,
     /// The time at which the rumors were written. They contain their ages, so they are valid only at this time.
@@ -297,16 +295,16 @@ pub struct BatchHead {
 
 impl BatchHead {
     /// The number of bytes that [`BatchHead::new`] allocates.
-    pub const MEMORY_BYTES: usize = size_of::<ArrayVec<u8, BYTES_MAX>>();
+    const MEMORY_BYTES: usize = size_of::<ArrayVec<u8, BYTES_MAX>>();
 
     /// Creates a `BatchHead` without rumors.
     #[must_use]
-    pub fn new() -> Self {
+    fn new() -> Self {
         Self { count: 0, written_at: Instant::EARLIEST, records: Box::default() }
     }
 
     /// Keeps the bytes of the first `count` rumors, unless they are too long.
-    pub fn keep(&mut self, now: Instant, count: u8, records: &[u8]) {
+    fn keep(&mut self, now: Instant, count: u8, records: &[u8]) {
         self.records.clear();
         self.count = if self.records.try_extend_from_slice(records).is_ok() { count } else { 0 };
         self.written_at = now;
@@ -314,12 +312,12 @@ impl BatchHead {
 
     /// Returns the number of rumors that are kept and their bytes, if they are still valid.
     #[must_use]
-    pub fn get(&self, now: Instant) -> Option<(u8, &[u8])> {
+    fn get(&self, now: Instant) -> Option<(u8, &[u8])> {
         (self.count > 0 && self.written_at == now).then_some((self.count, &self.records))
     }
 
     /// Forgets the rumors, because the batch now begins with others.
-    pub const fn clear(&mut self) {
+    const fn clear(&mut self) {
         self.count = 0;
     }
 }

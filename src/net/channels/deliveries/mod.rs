@@ -63,10 +63,8 @@ struct Cursor {
     absent: u64,
 }
 
-/// The origins whose retained rumors are being delivered again, one origin after the other.
-///
-/// Delivers retained rumors again, if the program has asked for that. Each round of the event loop delivers a limited
-/// number of them.
+/// The origins whose retained rumors are being delivered again, one origin after the other. Each round of the event loop
+/// delivers a limited number of them.
 #[derive(Debug)]
 pub(crate) struct Reread {
     cursors: ArrayVec<Cursor, ORIGINS_MAX>,

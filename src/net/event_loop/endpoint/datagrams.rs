@@ -148,7 +148,7 @@ impl Endpoint {
             };
             self.limit_lead();
             let Some(transmit) = self.node.poll_transmit(now, buf) else { return written };
-            buffers.outbound.push((transmit.to, self.port.family), transmit.len, &mut self.io);
+            buffers.outbound.push(transmit.to, self.port.family, transmit.len, &mut self.io);
             (written, self.may_write) = (written + 1, self.may_write - 1);
             if self.node.must_stay_whole() {
                 self.send_whole(now, buffers);

@@ -34,7 +34,7 @@ use crate::net::channels::shared::{Fixed, Shared};
 use crate::net::channels::view_feed::{self, FeedWriter};
 use crate::net::data_dir::{self, SnapshotSender};
 use crate::net::error::{StartError, os};
-use crate::net::handle::Handle;
+use crate::net::handle::{Handle, QueueEnds};
 use crate::net::lock_free::queue::Queue;
 use crate::net::options::Options;
 use crate::net::socket::buffers::{Backlog, Buffers};
@@ -170,7 +170,8 @@ fn fixed(
     identity: &Identity<'_>,
     port: &BoundSocket,
     memory_bytes: usize,
-    (params, options): (&Params, &Options),
+    params: &Params,
+    options: &Options,
 ) -> Fixed {
     Fixed {
         name: identity.name,
@@ -238,9 +239,17 @@ fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max:
     let (feed, views) = view_feed::feed(limits);
     let viewer = Viewer::new(shared, state_caller.clone(), feed, limits);
     let (handle_ends, questions) = questions::channel();
-    let callers = (command_caller, state_caller);
-    let receivers = (event_receiver, notice_receiver, change_receiver);
-    let handle = Handle::new(Arc::clone(shared), callers, receivers, (publisher, reader), viewer, handle_ends);
+    let ends = QueueEnds {
+        commands: command_caller,
+        state: state_caller,
+        events: event_receiver,
+        notices: notice_receiver,
+        changes: change_receiver,
+        publisher,
+        own_rumors: reader,
+        questions: handle_ends,
+    };
+    let handle = Handle::new(Arc::clone(shared), ends, viewer);
     (Queues { commands, events, notices, publications, deliveries, state, changes, questions, views }, handle)
 }
 
@@ -275,9 +284,9 @@ impl Endpoint {
         let calls = best_calls(options, setup.buffers, &port);
         let reports = Reports::new(&node);
         let memory_bytes = node_bytes + reports.memory_bytes() + buffers_bytes + other_bytes;
-        let fixed = fixed(identity, &port, memory_bytes, (node.params(), options));
+        let fixed = fixed(identity, &port, memory_bytes, node.params(), options);
         let members = Snapshot::new(&limits);
-        let shared = Arc::new(Shared::new(fixed, addr, (setup.clock, started), setup.waker, members, reports));
+        let shared = Arc::new(Shared::new(fixed, addr, setup.clock, started, setup.waker, members, reports));
         let mut members = member_snapshot::Writer::new();
         let (mut queues, handle) = queues(&shared, options, &limits, notices_max);
         handle.note_first_keys(node.params());

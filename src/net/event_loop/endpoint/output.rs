@@ -1,9 +1,8 @@
 //! Takes the output of a node after each input, and sorts its events and notices into the queues to the handles.
 //!
-//! Passes the last rumors and reports of losses to the program, when a node has left or ends.
-//!
-//! The rumors that were held back may be more than the queue to the reader holds, and each event loop has its own. So
-//! `LeaveDone`, and the end of the node that follows it, wait until all event loops have queued theirs.
+//! When a node has left or ends, the program still gets its last rumors and reports of losses. The rumors that were held
+//! back may be more than the queue to the reader holds, and each event loop has its own. So `LeaveDone`, and the end of
+//! the node that follows it, wait until all event loops have queued theirs.
 
 use super::Endpoint;
 use super::rumor_loops::GroupedLoop;
@@ -213,7 +212,9 @@ impl Endpoint {
         if has_steps || now < deadline && (awaits_others || self.node.events().has_waiting()) {
             return;
         }
-        if let (true, Some(group)) = (self.only_rumors, group) {
+        if self.only_rumors
+            && let Some(group) = group
+        {
             group.note_rumor_loop_closed();
         }
         self.closes_by = None;

@@ -215,7 +215,6 @@ const AWAKE_FOR: Span = Span::micros(30);
 /// The longest time for which a series holds back the changes for views.
 const VIEWS_EVERY: Span = Span::millis(1);
 
-///
 /// Recognizes a *series*: calls about keys that follow each other closely, as from a loop in the program.
 ///
 /// Waking a thread takes far longer than a write. So the event loop stays awake for the next call of a series, and passes

@@ -1,6 +1,6 @@
-//! The exchange about keys between members: the orders to use and to forget one, and the report of who has which.
+//! The exchange about keys between members: the orders to use and to forget a key, and the report of their keys.
 //!
-//! The ids of the keys that one member has, and their form in an answer:
+//! For a report, each member is asked. Its answer has this form:
 //!
 //! ```text
 //!  flags (bit 0: sends unsealed) | count | ids of the keys | count | ids of the stored keys |
@@ -25,11 +25,10 @@ pub(super) const PREFIX: &str = "bruit.keyring.";
 const USE: &str = "bruit.keyring.use";
 const USE_TTL: Span = Span::secs(86_400);
 
-/// The orders that are in force.
+/// The orders to use and to forget keys that are in force.
 ///
-/// The orders to use and to forget keys. They are shared keys, so a member that starts later still follows them. The order
-/// to use a key expires after a day, so that it does not contradict keys that are changed by hand long after. A
-/// [removal](crate::seal::removal) stays.
+/// They are shared keys, so a member that starts later still follows them. The order to use a key expires after a day, so
+/// that it does not contradict keys that are changed by hand long after. A [removal](crate::seal::removal) stays.
 #[derive(Debug, Default)]
 pub(super) struct Orders {
     /// The value of the order to use a key, and that key.
@@ -183,19 +182,19 @@ impl MemberKeys {
 
     fn decode(name: Name, bytes: &[u8]) -> Option<Self> {
         let (flags, mut rest) = bytes.split_first()?;
-        let mut ids = || {
-            let (count, after) = rest.split_first()?;
-            let ids;
-            (ids, rest) = after.split_at_checked(usize::from(*count))?;
-            ids.iter().map(|id| KeyId::new(*id)).collect::<Option<Vec<_>>>()
-        };
-        let (keys, stored) = (ids()?, ids()?);
+        let (keys, stored) = (take_ids(&mut rest)?, take_ids(&mut rest)?);
         let entry =
             |&[id, ref print @ ..]: &[u8; 9]| Some((KeyId::new(id)?, KeyFingerprint(u64::from_le_bytes(*print))));
         let fingerprints: BTreeMap<_, _> = rest.as_chunks().0.iter().map(entry).collect::<Option<_>>()?;
         let is_whole = keys.iter().chain(&stored).all(|id| fingerprints.contains_key(id));
         is_whole.then_some(Self { name, keys, stored, sends_unsealed: flags & 1 != 0, fingerprints })
     }
+}
+
+/// Reads a count and as many ids from the front of `bytes`.
+fn take_ids(bytes: &mut &[u8]) -> Option<Vec<KeyId>> {
+    let count = *bytes.split_off_first()?;
+    bytes.split_off(..usize::from(count))?.iter().map(|id| KeyId::new(*id)).collect()
 }
 
 #[cfg(test)]

@@ -308,10 +308,10 @@ const JOINING_LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The longest time for which a node tries to join with one key.
 const ATTEMPT_MAX: Duration = Duration::from_secs(60);
 
-/// Starts the threads, unless they run.
+/// Starts the two threads of a node that takes part in the rotation of keys, unless they run.
 ///
-/// The two threads of a node that takes part in the rotation of keys. One answers, and one follows the orders. They are
-/// two because the second may wait for the answers of others. Neither keeps the node alive while it waits.
+/// One answers, and one follows the orders. They are two because the second may wait for the answers of others. Neither
+/// keeps the node alive while it waits.
 fn start(handle: &Handle, own: &Arc<OwnKeys>) -> Result<(), ClusterKeysError> {
     let _starting = locked(&own.starting);
     if own.is_following() {

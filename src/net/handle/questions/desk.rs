@@ -98,7 +98,7 @@ impl State {
     }
 
     /// Handles the result of the call that was under way in a queue.
-    fn on_done(&mut self, (queue, call, result): (usize, Call, CallResult), wakers: &mut Vec<Waker>) {
+    fn on_done(&mut self, queue: usize, call: Call, result: CallResult, wakers: &mut Vec<Waker>) {
         let Some(ticket) = self.queues[queue].under_way.take() else { return };
         let mut is_gone = false;
         match (result, &ticket.caller, call) {
@@ -290,7 +290,7 @@ impl Desk {
             let report = sleep_for_item([&*self.ends.reports, &self.blocked], wait, take);
             let (mut state, now) = (self.lock(), self.now());
             match report {
-                Ok(Some(Report::Done(queue, call, result))) => state.on_done((queue, call, result), &mut wakers),
+                Ok(Some(Report::Done(queue, call, result))) => state.on_done(queue, call, result, &mut wakers),
                 Ok(Some(Report::Batch(mut batch))) => {
                     batch.items.drain(..).for_each(|item| state.deliver(now, item, &batch.bytes, &mut wakers));
                     self.lend(batch);

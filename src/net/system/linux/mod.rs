@@ -158,7 +158,7 @@ mod tests {
         // send, which succeeds.
         for _ in 0..2 {
             assert!(outbound.next(100).is_some());
-            outbound.push((closed, port.family), 10, &mut io);
+            outbound.push(closed, port.family, 10, &mut io);
             outbound.flush(&port.socket, &mut calls, &mut io);
         }
         assert_eq!((io.sent, io.send_repeated, io.lost_refused), (2, 1, 0), "{bind} {calls:?}");

@@ -177,7 +177,10 @@ impl BeforeJoin {
         let (id, boot) = answer.request().origin();
         let (Some(slot), Some(joined)) = (sender.slot, self.joined) else { return };
         let is_of_origin = (sender.id, sender.boot.tag()) == (id, boot) && cx.handles(id);
-        let Some(origin) = origins.find(id, boot).filter(|_| is_of_origin) else { return };
+        if !is_of_origin {
+            return;
+        }
+        let Some(origin) = origins.find(id, boot) else { return };
         if !joined.fits_answer(cx.now(), cx.params.gossip_interval, answer.request().ago()) {
             cx.counters.late_answers += 1;
             return;
