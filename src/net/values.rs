@@ -351,11 +351,11 @@ impl IoMode {
     }
 }
 
-/// The use of one of the limits in [`Limits`](crate::Limits), for example how many slots for members are taken.
+/// The use of one of the limits in [`Limits`], for example how many slots for members are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Usage {
-    /// The name of the limit in [`Limits`](crate::Limits).
+    /// The name of the limit in [`Limits`].
     pub name: &'static str,
     /// The number of slots or bytes in use.
     pub used: u32,

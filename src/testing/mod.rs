@@ -25,7 +25,7 @@
 //! # }
 //! ```
 //!
-//! On tokio, pass the builder to `bruit_tokio::start`. `docs/testing.md` has an overview.
+//! On tokio, pass the builder to `bruit_tokio::start`. `docs/guide.md` has an overview.
 
 mod host;
 mod switch;

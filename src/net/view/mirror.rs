@@ -266,7 +266,7 @@ struct Source {
 /// | the node | views |
 /// |---|---|
 /// | lacks an earlier write of the member | wait for it |
-/// | holds a part of a [group](crate::state::keys::write) | wait for the rest |
+/// | holds a part of a group of attributes | wait for the rest |
 /// | has dropped an entry without a tombstone, as for each new generation | keep the value until its successor arrives |
 ///
 /// A successor never arrives if the node has missed the removal of the key. So a value without an entry ends when the

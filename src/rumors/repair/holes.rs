@@ -243,7 +243,7 @@ impl Holes {
     }
 }
 
-/// Whether the slot holds another member that is up and not [far](Members::is_far).
+/// Whether the slot holds another member that is up and not [far](crate::members::zones::Zones::is_far).
 fn can_ask(members: &Members, slot: MemberSlot) -> bool {
     members.table.is_other_up(slot) && !members.zones.is_far(slot)
 }

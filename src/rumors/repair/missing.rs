@@ -477,7 +477,7 @@ impl Comparison<'_> {
 }
 
 /// Returns a random member of another zone that may hold the rumors of the origin `id`. If the origin is up, the member
-/// is from the origin's zone. Returns `None` if the origin is up and not [far](Members::is_far).
+/// is from the origin's zone. Returns `None` if the origin is up and not [far](crate::members::zones::Zones::is_far).
 fn far_holder(cx: &mut Context, members: &Members, id: NodeId, is_up: bool) -> Option<MemberSlot> {
     if is_up {
         let slot = members.table.find(id).filter(|slot| members.zones.is_far(*slot))?;

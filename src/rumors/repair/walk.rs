@@ -73,7 +73,7 @@ pub(crate) struct Walks {
     /// The first and the latest time at which the fingerprint of a near peer differed from this node's. An anti-entropy
     /// session or a long pause resets them.
     differences: Option<(Instant, Instant)>,
-    /// The earliest time of the next anti-entropy session with a [far](Members::is_far) peer while the fingerprint
+    /// The earliest time of the next anti-entropy session with a [far](crate::members::zones::Zones::is_far) peer while the fingerprint
     /// changes. Datagrams from other zones are rare, so far peers have their own schedule.
     far_not_before: Instant,
 }

@@ -158,7 +158,7 @@ impl Rumors {
         self.is_for_near_peer(cx, index, peer.slot, peer.id, || peer.is_eager)
     }
 
-    /// Whether the rumor at `index` is pushed to a member that is not [far](Members::is_far). `is_eager` returns
+    /// Whether the rumor at `index` is pushed to a member that is not [far](crate::members::zones::Zones::is_far). `is_eager` returns
     /// whether the member is a default peer for eager push.
     fn is_for_near_peer(
         &self,

@@ -28,7 +28,7 @@ const USE_TTL: Span = Span::secs(86_400);
 /// The orders to use and to forget keys that are in force.
 ///
 /// They are shared keys, so a member that starts later still follows them. The order to use a key expires after a day, so
-/// that it does not contradict keys that are changed by hand long after. A [removal](crate::seal::removal) stays.
+/// that it does not contradict keys that are changed by hand long after. A [`removal`] stays.
 #[derive(Debug, Default)]
 pub(super) struct Orders {
     /// The value of the order to use a key, and that key.

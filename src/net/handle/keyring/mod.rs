@@ -246,7 +246,7 @@ fn confirmed(report: &KeyReport, has_followed: impl Fn(&MemberKeys) -> bool) -> 
     none(behind, ClusterKeysError::NotConfirmed)
 }
 
-/// The reason why a call of [`ClusterKeys`](crate::net::ClusterKeys) has failed. Each call may be repeated.
+/// The reason why a call of [`ClusterKeys`] has failed. Each call may be repeated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClusterKeysError {
