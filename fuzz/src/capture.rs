@@ -5,10 +5,10 @@
 
 use std::io::Cursor;
 
-use bruit_decode::dissect::dissect;
-use bruit_decode::input::Datagrams;
-use bruit_decode::verify::Known;
-use bruit_terminal::output;
+use bruit_agent::terminal::output;
+use bruit_cli::decode::dissect::dissect;
+use bruit_cli::decode::input::Datagrams;
+use bruit_cli::decode::verify::Known;
 use serde_json::Value;
 
 /// Reads the input. Returns the number of datagrams in it, and whether all of it could be read.

@@ -6,8 +6,8 @@
 
 use std::path::Path;
 
-use bruit_config::{Environment, KEYS, Key, Resolved, resolve_with};
-use bruit_terminal::slip::unquoted;
+use bruit_agent::config::{Environment, KEYS, Key, Resolved, resolve_with};
+use bruit_agent::terminal::slip::unquoted;
 
 /// The name of the file in messages.
 const NAME: &str = "F";

@@ -12,7 +12,7 @@ use bruit_agent::protocol::framing::{Line, next_line, parse, peek_publish, refus
 use bruit_agent::protocol::hex::text_or_hex;
 use bruit_agent::protocol::questions::check_topic;
 use bruit_agent::protocol::{self, NOT_A_REQUEST, REQUEST_MAX, Request};
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde_json::Value;
 
 /// Reads the input as the requests of one client. Returns how many of its lines are valid, and how many are refused.

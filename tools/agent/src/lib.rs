@@ -7,11 +7,18 @@
 //! [`Attach`]. The command `bruit` then works on that program as on an agent; see `examples/attach.rs`.
 #![deny(unsafe_code)]
 
+#[doc(hidden)]
 pub mod allocations;
 pub mod command;
+#[doc(hidden)]
+pub mod config;
 pub mod keys;
+#[doc(hidden)]
+pub mod nodes;
 pub mod protocol;
 mod running;
+#[doc(hidden)]
+pub mod terminal;
 
 /// The version of the crate that [`Metrics`] is a collector for.
 pub use prometheus_client;

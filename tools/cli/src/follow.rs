@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use bruit_agent::protocol::{Client, Next, event};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output;
 
 use crate::time::Time;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bruit_agent::protocol::ANSWER_WITHIN;
 use bruit_agent::protocol::state::asked::WaitHeld;
 use bruit_agent::protocol::state::documents::Held;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{count, micros, named};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{count, micros, named};
 
 use crate::commands::set::{millis, zone};
 use crate::time::Time;

@@ -1,7 +1,7 @@
 //! Reads the payload or value that a person gives, either as an argument or on standard input.
 
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::input::{Input, STANDARD};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::input::{Input, STANDARD};
 
 use bruit_agent::protocol::REQUEST_MAX;
 

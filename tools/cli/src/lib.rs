@@ -1,12 +1,13 @@
 //! The command line of bruit: run, watch and dissect a gossip cluster.
 //!
 //! This is a library only to shorten the first build: it is compiled while the library `bruit` is still being optimized.
-//! A program has to wait for that.
+//! A program has to wait for that. [`decode`] is public for the fuzzer.
 #![forbid(unsafe_code)]
 
 mod args;
 mod backup;
 mod commands;
+pub mod decode;
 mod deferred;
 mod demo;
 mod follow;
@@ -30,10 +31,10 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use bruit_agent::command as agent;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::journal;
-use bruit_terminal::output::{BAD, Paint};
-use bruit_terminal::screen::printable_lines;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::journal;
+use bruit_agent::terminal::output::{BAD, Paint};
+use bruit_agent::terminal::screen::printable_lines;
 use clap::Parser;
 
 /// Runs the command. `bruit agent` has an argument parser of its own, because the parser for all commands would take

@@ -1,7 +1,7 @@
 //! The states of members as commands show them, each with its colour.
 
 use bruit::wire::State;
-use bruit_terminal::output::{BAD, Cell, DIM, DOUBTFUL, GOOD};
+use bruit_agent::terminal::output::{BAD, Cell, DIM, DOUBTFUL, GOOD};
 
 /// The state that is shown for the members of an unreachable zone.
 pub const UNREACHABLE: &str = "unreachable";

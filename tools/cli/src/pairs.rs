@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::terminal::failure::{Code, Failure};
 
 /// Returns the pairs of the option `flag` by key. No member could match a key with two values, so that is an error.
 pub fn by_key(flag: &str, pairs: Vec<(String, String)>) -> Result<BTreeMap<String, String>, Failure> {

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use rustix::io::Errno;
 use rustix::process::{Pid, WaitOptions, getpid, wait};
 use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};

@@ -11,7 +11,7 @@ use std::{env, thread};
 
 use bruit::QUESTION_PAYLOAD_MAX;
 use bruit_agent::protocol::rumor::printable;
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::terminal::failure::{Code, Failure};
 
 /// The first and the longest pause between two checks whether the command has ended. The pauses double.
 const PAUSES: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(20));

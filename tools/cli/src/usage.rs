@@ -2,8 +2,8 @@
 
 use std::io::Write;
 
-use bruit_terminal::journal;
-use bruit_terminal::secrets::hidden;
+use bruit_agent::terminal::journal;
+use bruit_agent::terminal::secrets::hidden;
 use clap::Error;
 use clap::error::ContextKind;
 

@@ -4,8 +4,8 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use bruit_agent::protocol::{Client, Control, Request, parse};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, Paint};
 use serde::de::DeserializeOwned;
 
 use crate::time::Time;

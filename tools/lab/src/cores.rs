@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::unistd::Pid;
 

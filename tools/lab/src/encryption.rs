@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bruit::Params;
 use bruit::seal::Key;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 static IS_OFF: AtomicBool = AtomicBool::new(false);
 

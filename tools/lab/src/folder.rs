@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 /// How many folders this process has made so far, so that each gets its own name.
 static MADE: AtomicUsize = AtomicUsize::new(0);

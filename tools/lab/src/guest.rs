@@ -7,7 +7,7 @@ use std::time::{Duration, Instant as Clock};
 
 use bruit::seal::{Keyring, Sealing};
 use bruit::{BootId, Class, Config, Identity, Instant, Limits, Name, Node, Params, Phase, Publication, Topic, Write};
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 /// How long the guest waits for a datagram before it looks at its timers.
 const WAIT: Duration = Duration::from_millis(2);

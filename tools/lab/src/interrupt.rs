@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 /// The longest time between two checks whether the user has asked the program to end. A person hardly notices this

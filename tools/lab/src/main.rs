@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
+use bruit_agent::terminal::failure::Failure;
 use bruit_lab::{command, encryption, interrupt};
-use bruit_terminal::failure::Failure;
 use clap::Parser;
 
 /// Measure real bruit clusters on this machine, or play random histories on simulated ones

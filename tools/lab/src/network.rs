@@ -21,7 +21,7 @@ use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use nix::sched::{CloneFlags, setns};
 
 use crate::delay::Switch;

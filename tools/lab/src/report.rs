@@ -1,6 +1,6 @@
 //! The report of a measurement: text for people, one JSON document for programs, and the conditions that were not met.
 
-use bruit_terminal::output::{Paint, Table};
+use bruit_agent::terminal::output::{Paint, Table};
 use serde_json::{Map, Value, json};
 
 use crate::encryption;

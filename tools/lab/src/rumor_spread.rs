@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{Delivery, Handle};
 use bruit::{Class, Topic};
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use crate::interrupt;
 

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use bruit::Config;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::progress::Line;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;

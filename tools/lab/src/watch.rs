@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use crate::cluster::Cluster;
 use crate::interrupt;

@@ -1,1 +1,1 @@
-../../../../tools/terminal/src/text.rs
+../../../../tools/agent/src/terminal/text.rs

@@ -6,9 +6,9 @@ use std::fs::{self, Metadata};
 use std::io::{self, Write};
 use std::path::Path;
 
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::input::is_pipe;
 use bruit::seal::{Key, KeyId};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::input::is_pipe;
 use zeroize::Zeroizing;
 
 use super::key_file::{is_default, is_in_secret, parse, read_text, shared_by_clusters};

@@ -4,13 +4,13 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
+use crate::config::Settings;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::input::{Input, is_pipe};
+use crate::terminal::{shell, text};
 use bruit::net::key_file::exposing_mode;
 pub use bruit::seal::key_text::{parse, write};
 use bruit::seal::{Keyring, Sealing};
-use bruit_config::Settings;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::input::{Input, is_pipe};
-use bruit_terminal::{shell, text};
 use zeroize::Zeroizing;
 
 /// A key file. One with four keys has 400 bytes.

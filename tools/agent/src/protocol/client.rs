@@ -4,8 +4,8 @@ use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::{output, slip};
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::{output, slip};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -357,7 +357,7 @@ fn unreachable(path: &Path, error: &std::io::Error) -> Failure {
         }
         _ => "check that the agent is running",
     };
-    let path = bruit_terminal::secrets::hidden(&path.display().to_string());
+    let path = crate::terminal::secrets::hidden(&path.display().to_string());
     Failure::new(Code::Unreachable, format_args!("cannot reach an agent at {path}: {error}")).advise(advice)
 }
 

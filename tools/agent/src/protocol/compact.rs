@@ -9,8 +9,8 @@
 //!   3 published     u64 first sequence | u32 count
 //! ```
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::{Class, NodeId, RumorId, Topic};
-use bruit_terminal::failure::{Code, Failure};
 
 use super::request::REQUEST_MAX;
 

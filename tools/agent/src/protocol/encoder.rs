@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::time::SystemTime;
 
+use crate::terminal::output;
 use bruit::net::{Delivery, Rumor};
 use bruit::{Event, NodeId, Topic};
-use bruit_terminal::output;
 use serde_json::Value;
 
 use super::compact::{self, Frame};

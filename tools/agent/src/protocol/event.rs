@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use crate::terminal::shell;
 use bruit::{Event, JoinRefusal, MemberRef};
-use bruit_terminal::shell;
 use serde_json::Value;
 
 use super::state::spelling::{said, spelled};

@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::io::{BufRead, BufReader, ErrorKind, Read};
 
+use crate::config::RumorClass;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 use bruit::Class;
-use bruit_config::RumorClass;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
 use serde::{Deserialize, Serialize};
 
 use super::hex::parse_hex;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use bruit_terminal::failure::{Code, Failure};
+use crate::terminal::failure::{Code, Failure};
 
 /// Returns bytes as pairs of hexadecimal digits.
 pub fn to_hex(bytes: &[u8]) -> String {

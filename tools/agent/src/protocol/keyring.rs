@@ -3,8 +3,8 @@
 //! The members exchange only the ids of keys; [`bruit::net::ClusterKeys`] does that. The keys themselves come from a file
 //! on each host.
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::seal::KeyId;
-use bruit_terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
 /// The prefix of the shared keys that carry the commands of operators.

@@ -13,9 +13,9 @@
 
 use std::time::Duration;
 
+use crate::config::RumorClass;
+use crate::terminal::failure::{Code, Failure};
 use bruit::Sketch;
-use bruit_config::RumorClass;
-use bruit_terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
 /// The topic of the rumors that a load test publishes.
@@ -107,7 +107,7 @@ pub struct Reply {
 impl Reply {
     /// Returns the answer: this reply on one line, and then the encoded sketch `ages`.
     pub fn encode(&self, ages: &[u8]) -> Vec<u8> {
-        let mut value = bruit_terminal::output::json(self).into_bytes();
+        let mut value = crate::terminal::output::json(self).into_bytes();
         value.push(b'\n');
         value.extend_from_slice(ages);
         value

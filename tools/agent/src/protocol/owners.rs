@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit_terminal::failure::{Code, Failure};
+use crate::terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
 use super::hex::text_or_hex;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::{QUESTION_PAYLOAD_MAX, QuestionError};
-use bruit_terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
 use super::hex::{payload_fields, text_or_hex};

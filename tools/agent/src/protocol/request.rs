@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bruit_config::RumorClass;
-use bruit_terminal::failure::{Code, Failure};
+use crate::config::RumorClass;
+use crate::terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
 use super::load::{Publishing, Step};
@@ -257,7 +257,7 @@ impl From<Refused> for Failure {
 
 #[cfg(test)]
 mod tests {
-    use bruit_terminal::output;
+    use crate::terminal::output;
 
     use super::*;
 

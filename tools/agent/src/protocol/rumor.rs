@@ -1,7 +1,7 @@
 //! Formats rumors as lines for people.
 
-use bruit_terminal::output::{DIM, DOUBTFUL, PLAIN, Paint, micros};
-use bruit_terminal::screen::is_unprintable;
+use crate::terminal::output::{DIM, DOUBTFUL, PLAIN, Paint, micros};
+use crate::terminal::screen::is_unprintable;
 use serde_json::Value;
 
 /// Turns a document that a subscriber has received into a line for people. A document of an unknown kind stays JSON.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::CommandError;
 use bruit::{Phase, Refusal};
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::view::{Fence, Zone};
 

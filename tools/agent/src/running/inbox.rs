@@ -4,9 +4,9 @@ use std::io;
 use std::sync::mpsc::{Sender, SyncSender, sync_channel};
 use std::time::Duration;
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::Event;
 use bruit::net::seeds::Found;
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::reloaded::Reloaded;
 use crate::protocol::view::Left;

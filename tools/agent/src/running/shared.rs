@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
 
+use crate::config::AgentProfile;
 use bruit::net::seeds::Seeds;
-use bruit_config::AgentProfile;
 
 use crate::protocol::names::Names;
 use crate::running::clients::quotas::Connections;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 use std::thread::{Builder, JoinHandle, Thread};
 
-use bruit_terminal::failure::{Code, Failure};
+use crate::terminal::failure::{Code, Failure};
 
 /// Prepares a thread of the agent. Its stack is small because no thread here needs more.
 pub fn builder(name: &str) -> Builder {

@@ -9,8 +9,8 @@ use bruit_agent::protocol::state::asked::{self, Rule};
 use bruit_agent::protocol::state::documents::{Key, Said};
 use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{Client, NOT_STARTED, Request};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::progress::Line;
 
 use super::room::Size;
 use super::{Content, Expiry, Value, is_command, now_ms, rule_named, sort};

@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bruit_agent::protocol::state::asked::Rule;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::count;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::count;
 
 use crate::commands::set::millis;
 

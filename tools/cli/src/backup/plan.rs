@@ -6,7 +6,7 @@ use bruit_agent::protocol::hex::payload_fields;
 use bruit_agent::protocol::state::asked::{Rule, Set};
 use bruit_agent::protocol::state::spelling::spelled;
 use bruit_agent::protocol::view::Info;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde::Serialize;
 
 use super::held::{Held, HeldKey};
@@ -237,7 +237,7 @@ impl Step<'_> {
         let (key, key_hex) = payload_fields(self.entry.key.clone());
         let mut set = Set { key: key.unwrap_or_default(), key_hex, rule: self.entry.content.rule(), ..Set::default() };
         // An import waits once, after its last write. Its keys share datagrams.
-        (set.brief, set.quick, set.class) = (true, true, Some(bruit_config::RumorClass::Normal));
+        (set.brief, set.quick, set.class) = (true, true, Some(bruit_agent::config::RumorClass::Normal));
         match self.op {
             Op::Value(value) => {
                 (set.value, set.value_hex) = payload_fields(value.bytes.clone());

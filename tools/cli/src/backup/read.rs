@@ -6,11 +6,11 @@ use std::io::Read;
 use std::path::Path;
 
 use bruit_agent::protocol::state::spelling::spelled;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::input::{Input, STANDARD};
-use bruit_terminal::output::count;
-use bruit_terminal::progress::Line as Progress;
-use bruit_terminal::text;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::input::{Input, STANDARD};
+use bruit_agent::terminal::output::count;
+use bruit_agent::terminal::progress::Line as Progress;
+use bruit_agent::terminal::text;
 
 use super::line::{self, Line};
 use super::room::{self, Size};

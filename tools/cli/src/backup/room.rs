@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
 use bruit_agent::protocol::view::Info;
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::terminal::failure::{Code, Failure};
 
 use super::Content;
 

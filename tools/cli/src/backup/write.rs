@@ -4,8 +4,8 @@ use std::io::{self, Write};
 use std::time::{Duration, UNIX_EPOCH};
 
 use bruit_agent::protocol::hex::to_hex;
-use bruit_terminal::output::json;
-use bruit_terminal::screen::is_unprintable;
+use bruit_agent::terminal::output::json;
+use bruit_agent::terminal::screen::is_unprintable;
 use serde::{Serialize, Serializer};
 
 use super::{Content, Expiry, FORMAT, VERSION, Value, rule_name};

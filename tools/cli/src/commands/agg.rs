@@ -1,7 +1,7 @@
 //! `bruit agg`: aggregates an attribute over all members that have it, or averages a number by gossip.
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Cell, DIM, Paint, Table};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, Cell, DIM, Paint, Table};
 
 use super::set::zone;
 use crate::keys::key;

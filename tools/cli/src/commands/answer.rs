@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use bruit_agent::protocol::questions::{AT_ONCE, AT_ONCE_MAX, Answer, Question, Reply};
 use bruit_agent::protocol::rumor::printable;
 use bruit_agent::protocol::{self, Client, Control, Next, Request, Sender, hex, parse};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output;
 
 use crate::follow::is_farewell;
 use crate::program::Program;

@@ -6,8 +6,8 @@ use bruit::Unanswered;
 use bruit_agent::protocol::questions::{Answered, Answers, Ask, Missing, Outcome, check_length};
 use bruit_agent::protocol::rumor::printable;
 use bruit_agent::protocol::{Client, Control, Next, Request, hex, parse};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, DOUBTFUL, Paint};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, DOUBTFUL, Paint};
 
 use super::set::millis;
 use crate::holding::TESTS_LINKS;

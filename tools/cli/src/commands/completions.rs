@@ -1,7 +1,7 @@
 //! `bruit completions SHELL`: prints the script with which a shell completes the arguments of `bruit`.
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output;
 use clap::CommandFactory;
 use clap_complete::Shell;
 

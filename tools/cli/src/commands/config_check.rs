@@ -2,9 +2,9 @@
 //! value comes from.
 
 use bruit_agent::command as agent;
-use bruit_config::{KEYS, Resolved};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, BOLD, Cell, DIM, PLAIN, Paint, Table};
+use bruit_agent::config::{KEYS, Resolved};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, BOLD, Cell, DIM, PLAIN, Paint, Table};
 use serde::Serialize;
 
 /// Check the configuration of an agent, and show where each value comes from
@@ -71,12 +71,12 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     }
 }
 
-fn shown(resolved: &Resolved, changed: bool) -> impl Iterator<Item = &'static bruit_config::Key> {
+fn shown(resolved: &Resolved, changed: bool) -> impl Iterator<Item = &'static bruit_agent::config::Key> {
     KEYS.iter().filter(move |key| !changed || resolved.is_set(key))
 }
 
 fn document(resolved: &Resolved, memory_bytes: usize, changed: bool) -> Document {
-    let doc = |key: &'static bruit_config::Key| KeyDoc {
+    let doc = |key: &'static bruit_agent::config::Key| KeyDoc {
         key: key.path,
         value: (key.show)(&resolved.settings),
         from: resolved.origin(key.path).to_string(),

@@ -1,7 +1,7 @@
 //! `bruit conflicts`: lists the shared keys that were written concurrently.
 
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, DIM, Paint, Table};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, DIM, Paint, Table};
 
 use super::keys;
 use bruit_agent::protocol::state::documents::{Key, Keys};

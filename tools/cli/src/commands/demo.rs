@@ -1,6 +1,6 @@
 //! `bruit demo`: runs a real cluster on loopback in one process, and shows with times how it reacts to typical events.
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use crate::demo::{self, NODES_MAX, NODES_MIN};
 

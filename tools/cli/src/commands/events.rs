@@ -1,8 +1,8 @@
 //! `bruit events`: prints the events of an agent as they happen, as one JSON object per line.
 
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output;
 
 use crate::follow::Limits;
 use crate::time::Time;

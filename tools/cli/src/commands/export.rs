@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use bruit_agent::keys::private_file;
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, count};
-use bruit_terminal::progress::Line;
-use bruit_terminal::slip;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, count};
+use bruit_agent::terminal::progress::Line;
+use bruit_agent::terminal::slip;
 
 use crate::backup::held;
 use crate::backup::write::Export;

@@ -2,8 +2,8 @@
 
 use bruit_agent::protocol::view::ForcedSeats;
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output;
 
 /// Vouch that the lost majority of the voters is gone for good, and go on without it
 ///

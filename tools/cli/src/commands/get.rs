@@ -6,8 +6,8 @@ use bruit_agent::protocol::state::asked;
 use bruit_agent::protocol::state::documents::{Contained, Got, Said};
 use bruit_agent::protocol::state::spelling::Spelled;
 use bruit_agent::protocol::{Client, Control, Request, hex};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, DOUBTFUL, Paint};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, DOUBTFUL, Paint};
 
 use super::{conflicts, keys};
 use crate::keys::key;

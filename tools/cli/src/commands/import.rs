@@ -9,9 +9,9 @@ use bruit_agent::protocol::state::asked::{Rule, Set, WaitHeld};
 use bruit_agent::protocol::state::documents::{Held, Waited, Written};
 use bruit_agent::protocol::state::spelling::spelled;
 use bruit_agent::protocol::{self, Client, Control, Refused, Request};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, count};
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, count};
+use bruit_agent::terminal::progress::Line;
 use serde::Serialize;
 
 use super::set::millis;

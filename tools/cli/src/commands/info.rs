@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bruit_agent::protocol::Request;
 use bruit_agent::protocol::view::Info;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, count};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, count};
 
 use crate::watch::{self, Show};
 

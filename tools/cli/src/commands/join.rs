@@ -2,8 +2,8 @@
 
 use bruit_agent::protocol::view::Asked;
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output;
 
 /// Give a running agent more addresses to join through
 ///

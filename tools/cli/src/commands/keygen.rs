@@ -4,11 +4,11 @@ use std::io::{ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use bruit::seal::{Cipher, KEYS_MAX, Key, Keyring};
+use bruit_agent::config::named;
 use bruit_agent::keys::{key_file, private_file};
-use bruit_config::named;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
-use bruit_terminal::{shell, slip};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output;
+use bruit_agent::terminal::{shell, slip};
 use zeroize::Zeroizing;
 
 /// Make a key with which the agents of a cluster encrypt and authenticate their datagrams

@@ -9,9 +9,9 @@ use bruit_agent::keys::key_file::{is_in_secret, parse, read_text, shared_by_clus
 use bruit_agent::protocol::keyring::{self, Keyring};
 use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, BAD, Cell, DIM, GOOD, PLAIN, Paint, Table};
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, BAD, Cell, DIM, GOOD, PLAIN, Paint, Table};
+use bruit_agent::terminal::progress::Line;
 use zeroize::Zeroizing;
 
 use crate::holding::TESTS_LINKS;
@@ -158,7 +158,9 @@ fn has_secret(doc: &Keyring) -> bool {
 fn install(args: &Install) -> Result<(), Failure> {
     let added = match &args.file {
         None => Zeroizing::default(),
-        Some(file) if file == Path::new("-") => text_of(std::io::stdin().lock(), bruit_terminal::input::STANDARD)?,
+        Some(file) if file == Path::new("-") => {
+            text_of(std::io::stdin().lock(), bruit_agent::terminal::input::STANDARD)?
+        }
         Some(file) => read_text(file)?,
     };
     let (new, fingerprints): (Vec<String>, Vec<String>) = match &args.file {

@@ -3,8 +3,8 @@
 use std::io::{Read, Write};
 use std::sync::mpsc::channel;
 
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, micros};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, micros};
 
 use bruit_agent::protocol::listing::read_keys;
 use bruit_agent::protocol::rumor::printable;

@@ -2,8 +2,8 @@
 
 use bruit_agent::protocol::view::Left;
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Next, Request};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output;
 
 use crate::time::Time;
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bruit::Limits;
 use bruit::net::Loops;
+use bruit_agent::config::RumorClass;
 use bruit_agent::protocol::Control;
-use bruit_config::RumorClass;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::plot;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::plot;
 
 use crate::load::find_max::{self, Bounds};
 use crate::load::job::{self, Job};

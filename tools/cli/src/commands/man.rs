@@ -4,8 +4,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output;
 use clap::{Command, CommandFactory};
 
 use crate::args::Cli;
@@ -25,7 +25,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut command = Cli::command().disable_help_subcommand(args.dir.is_some());
     command.build();
     if let Some(folder) = &args.dir {
-        bruit_terminal::slip::check_path(folder, Code::Failed)?;
+        bruit_agent::terminal::slip::check_path(folder, Code::Failed)?;
         fs::create_dir_all(folder).map_err(|error| unwritable(folder, &error))?;
         let pages = write_all(&command, folder)?;
         return output::print(&format!("wrote {} to {}\n", output::count(pages, "page"), folder.display()));

@@ -3,8 +3,8 @@
 use bruit::wire::State;
 use bruit_agent::protocol::view::{Counts, Member, Members};
 use bruit_agent::protocol::{Request, parse};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, BOLD, Cell, DIM, Paint, Table, micros};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, BOLD, Cell, DIM, Paint, Table, micros};
 use clap::builder::PossibleValuesParser;
 
 use crate::member_state::{self, LEAVING, UNREACHABLE};

@@ -42,7 +42,7 @@ pub mod watch;
 pub mod zones;
 
 use bruit_agent::command as agent;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use crate::args::{Command, Config};
 use crate::deferred::Deferred;

@@ -1,11 +1,11 @@
 //! `bruit owner`: names the members that own a key.
 
+use bruit_agent::config::key_value;
 use bruit_agent::protocol::owners::{Owner, Owners};
 use bruit_agent::protocol::state::spelling::{Spelled, shown};
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_config::key_value;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, DIM, Paint, Table};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, DIM, Paint, Table};
 
 use crate::pairs::by_key;
 

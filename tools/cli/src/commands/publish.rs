@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader, Read, Write as _};
 
+use bruit_agent::config::RumorClass;
 use bruit_agent::protocol::compact::{self, Frame, TOPIC_MAX};
 use bruit_agent::protocol::view::Published;
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Publish, Refused, Request, hex, parse};
-use bruit_config::RumorClass;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output;
 use encoding_rs::{Encoding, UTF_8};
 
 use crate::input;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bruit_agent::protocol::reloaded::Reloaded;
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output;
 
 /// How long the agent may take. systemd gives up after 90 s, without a cause.
 const RELOADED_WITHIN: Duration = Duration::from_secs(60);

@@ -2,8 +2,8 @@
 
 use bruit_agent::protocol::view::{Removed, RemovedMissing, RemovedZone};
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output;
 
 /// Remove a dead member, a lost zone, or all missing members from the whole cluster
 ///

@@ -1,7 +1,7 @@
 //! `bruit reset-state`: makes every member rebuild its copy of the replicated state.
 
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, bytes, micros};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, bytes, micros};
 
 use super::set::millis;
 use crate::time::Time;

@@ -3,9 +3,9 @@
 use std::num::{IntErrorKind, ParseIntError};
 use std::time::Duration;
 
-use bruit_config::RumorClass;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::{output, shell};
+use bruit_agent::config::RumorClass;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::{output, shell};
 
 use crate::holding::{self, Holding};
 use crate::input;

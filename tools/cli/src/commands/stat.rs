@@ -2,8 +2,8 @@
 
 use bruit_agent::protocol::Request;
 use bruit_agent::protocol::view::{Distribution, Pairs, Stat};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Cell, DOUBTFUL, Paint, Table, micros};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Cell, DOUBTFUL, Paint, Table, micros};
 
 use crate::watch::{self, Show};
 

@@ -4,8 +4,8 @@ use std::io::{BufRead, IsTerminal, Write};
 
 use bruit_agent::protocol::compact::{self, Frame};
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Framing, Request, RumorOrder, Subscribe, parse, rumor};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, DIM, Paint};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, DIM, Paint};
 
 use crate::follow::{Limits, is_farewell};
 use crate::time::Time;

@@ -1,10 +1,10 @@
 //! `bruit tags`: lists and changes the tags of an agent.
 
+use bruit_agent::config::key_value;
 use bruit_agent::protocol::view::Tags;
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_config::key_value;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output;
 
 /// List the tags of an agent, or change them while it runs
 ///
@@ -39,8 +39,8 @@ pub fn run(args: Args) -> Result<(), Failure> {
 /// Parses the value of a flag that names one tag. Warns if it looks like a list of tags.
 pub fn tag(text: &str) -> Result<(String, String), String> {
     let (key, value) = key_value(text)?;
-    if let Some(warning) = bruit_config::joined_tags(&key, &value) {
-        eprintln!("warning: {}", bruit_terminal::secrets::hidden(&warning));
+    if let Some(warning) = bruit_agent::config::joined_tags(&key, &value) {
+        eprintln!("warning: {}", bruit_agent::terminal::secrets::hidden(&warning));
     }
     Ok((key, value))
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bruit_agent::protocol::status::{Member, Severity, Status};
 use bruit_agent::protocol::{Client, Control, Request, parse};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{
     self, BAD, BOLD, Cell, DIM, DOUBTFUL, GOOD, PLAIN, Paint, Table, bytes, micros, three_digits,
 };
-use bruit_terminal::screen::{frame, printable};
+use bruit_agent::terminal::screen::{frame, printable};
 use terminal_size::{Height, Width, terminal_size};
 
 use crate::member_state::{self, UNREACHABLE};

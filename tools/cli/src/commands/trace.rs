@@ -1,7 +1,7 @@
 //! `bruit trace`: shows which members hold a key's last write.
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table};
 
 use super::set::millis;
 use crate::keys::key;

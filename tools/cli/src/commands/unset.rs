@@ -1,7 +1,7 @@
 //! `bruit unset`: removes the value of a key.
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output;
 
 use crate::holding::{self, Holding};
 use crate::keys::key;

@@ -1,7 +1,7 @@
 //! `bruit views`: compares the data of all members, and shows which members differ from the others.
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table};
 
 use super::set::millis;
 use crate::time::Time;

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use bruit::wire::State;
 use bruit::{Phase, Standing};
+use bruit_agent::config::named;
 use bruit_agent::protocol::rumor::printable;
 use bruit_agent::protocol::view::{FenceOfMember, Info, Members};
 use bruit_agent::protocol::{Client, Control, NOT_STARTED, Next, Request};
-use bruit_config::named;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output;
 
 use crate::time::Time;
 

@@ -4,8 +4,8 @@ use bruit_agent::protocol::state::asked;
 use bruit_agent::protocol::state::documents::Key;
 use bruit_agent::protocol::state::spelling::{Spelled, shown};
 use bruit_agent::protocol::{Client, Control, Request, parse};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, Paint};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, BAD, DIM, DOUBTFUL, Paint};
 use serde_json::Value;
 
 use super::keys;

@@ -2,8 +2,8 @@
 
 use bruit_agent::protocol::Request;
 use bruit_agent::protocol::view::{Zone, Zones};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table, bytes};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table, bytes};
 
 use crate::watch::{self, Show};
 

@@ -6,8 +6,8 @@ use bruit::net::{Handle, Loops, Member, Options, StartError};
 use bruit::seal::Key;
 use bruit::{Config, Name, Params, Profile};
 use bruit_agent::allocations;
-use bruit_nodes::{Nodes, Setup};
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::nodes::{Nodes, Setup};
+use bruit_agent::terminal::failure::{Code, Failure};
 
 use super::report::Snapshot;
 

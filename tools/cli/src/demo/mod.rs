@@ -12,10 +12,10 @@ use bruit::net::Handle;
 use bruit::wire::State;
 use bruit::{Event, Name};
 use bruit_agent::allocations;
+use bruit_agent::nodes::{LOOPBACK, Nodes};
 use bruit_agent::protocol::view::Distribution;
-use bruit_nodes::{LOOPBACK, Nodes};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, BAD, BOLD, DIM, GOOD, Paint, micros};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, BAD, BOLD, DIM, GOOD, Paint, micros};
 
 use cluster::{member, not_started, others};
 use report::{Report, Snapshot, Step};

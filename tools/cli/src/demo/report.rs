@@ -2,7 +2,7 @@
 
 use bruit::net::Handle;
 use bruit_agent::protocol::view::{Distribution, Pairs};
-use bruit_terminal::output::{BAD, BOLD, Cell, DIM, GOOD, Paint, Table, bytes, micros, three_digits};
+use bruit_agent::terminal::output::{BAD, BOLD, Cell, DIM, GOOD, Paint, Table, bytes, micros, three_digits};
 use serde::Serialize;
 
 use crate::commands::stat;

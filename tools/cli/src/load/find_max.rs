@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use bruit_nodes::search::Search;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, BAD, BOLD, GOOD, Paint, micros, three_digits};
-use bruit_terminal::plot;
+use bruit_agent::nodes::search::Search;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, BAD, BOLD, GOOD, Paint, micros, three_digits};
+use bruit_agent::terminal::plot;
 use serde::Serialize;
 
 use super::report::Report;

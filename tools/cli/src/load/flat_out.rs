@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{CommandError, Handle};
 use bruit::{Class, RumorId};
+use bruit_agent::nodes::Nodes;
 use bruit_agent::protocol::load::Published;
-use bruit_nodes::Nodes;
 
 use super::nodes::UNREAD_MAX;
 use super::{Load, Progress, STAMP, topic};

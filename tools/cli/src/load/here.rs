@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use bruit_agent::allocations;
+use bruit_agent::nodes::Nodes;
 use bruit_agent::protocol::measuring::counters;
-use bruit_nodes::Nodes;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::processor;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::processor;
+use bruit_agent::terminal::progress::Line;
 
 use super::reader::{Arrivals, Heard};
 use super::report::{Measured, Outcome};

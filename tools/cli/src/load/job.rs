@@ -10,7 +10,7 @@ use bruit::wire::State;
 use bruit_agent::command::{OwnAgent, run_for};
 use bruit_agent::protocol::view::{Members, Tags};
 use bruit_agent::protocol::{Client, Control, NOT_STARTED, Request};
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::terminal::failure::{Code, Failure};
 
 use super::{Load, Show, cluster};
 use crate::time::Time;

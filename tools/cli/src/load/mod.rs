@@ -27,13 +27,13 @@ use std::time::{Duration, Instant};
 
 use bruit::Topic;
 use bruit::net::Loops;
+use bruit_agent::config::RumorClass;
 use bruit_agent::protocol::load::TOPIC;
 use bruit_agent::protocol::measuring::Schedule;
-use bruit_config::RumorClass;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint};
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, Paint};
+use bruit_agent::terminal::plot;
+use bruit_agent::terminal::progress::Line;
 
 use report::Outcome;
 

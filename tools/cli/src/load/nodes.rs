@@ -7,10 +7,10 @@ use bruit::net::{Delivery, Handle, Loop, Options};
 use bruit::seal::Key;
 use bruit::{Class, Config, Limits, Name, Order, Params, Profile};
 use bruit_agent::allocations;
+use bruit_agent::nodes::{LOOPBACK, Nodes, Setup};
 use bruit_agent::protocol::load::Figures;
 use bruit_agent::protocol::measuring::counters;
-use bruit_nodes::{LOOPBACK, Nodes, Setup};
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::terminal::failure::{Code, Failure};
 
 use super::reader::GREETING;
 use super::{Load, topic};
@@ -90,7 +90,7 @@ fn setup(load: &Load) -> Result<Setup, Failure> {
         bytes_per_second: BYTES_PER_SECOND,
         ..Config::new(Profile::Local)
     };
-    let invalid = |error| bruit_config::invalid(&error);
+    let invalid = |error| bruit_agent::config::invalid(&error);
     let params = Params::new(&protocol, &limits).map_err(invalid)?;
     let params = if load.encrypt {
         params.with_sealing(Key::random().map_err(Failure::doing("making a key"))?.into()).map_err(invalid)?

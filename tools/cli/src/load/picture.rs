@@ -1,6 +1,6 @@
 //! Draws the results of load tests: the age of rumors by percentile, and ages and arrivals by rate.
 
-use bruit_terminal::plot::{Plot, Style, plot, series};
+use bruit_agent::terminal::plot::{Plot, Style, plot, series};
 
 use super::find_max::{Found, Step};
 use super::report::Outcome;

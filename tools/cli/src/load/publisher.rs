@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use bruit::Publication;
 use bruit::net::CommandError;
+use bruit_agent::nodes::Nodes;
 use bruit_agent::protocol::load::Published;
 use bruit_agent::protocol::measuring::Pacer;
-use bruit_nodes::Nodes;
 
 use super::{Load, Progress, STAMP, topic};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bruit_agent::protocol::load::{Figures, Published};
 use bruit_agent::protocol::view::{Distribution, Pairs};
-use bruit_terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, micros, three_digits};
+use bruit_agent::terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, micros, three_digits};
 use serde::Serialize;
 
 use super::Load;

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{bytes, three_digits};
 use bruit_sim::plan::{Answer, Binding, Demand, Milestone};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{bytes, three_digits};
 
 use super::text::small;
 

@@ -1,6 +1,6 @@
 //! Calculates all figures of a plan from its inputs.
 
-use bruit_config::AgentProfile;
+use bruit_agent::config::AgentProfile;
 use bruit_sim::plan::cost::{self, Fragmented, Pages, Rates, Traffic};
 use bruit_sim::plan::{Coverage, Detection, EventTime, GOALS, Mode, Model, PlanError, Rounds, Scenario, Watch};
 

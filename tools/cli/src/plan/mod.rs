@@ -12,11 +12,11 @@ mod zones;
 
 use std::path::PathBuf;
 
-use bruit_config::AgentProfile;
+use bruit_agent::config::AgentProfile;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, Paint};
+use bruit_agent::terminal::plot;
 use bruit_sim::plan::{self, Answer, Demand, PlanError};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, Paint};
-use bruit_terminal::plot;
 
 use document::Document;
 use figures::Figures;

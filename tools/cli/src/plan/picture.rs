@@ -1,7 +1,7 @@
 //! Draws the plots of `bruit plan`: the share of informed nodes by round, or, if several values of one input are
 //! compared, the time until all nodes know an update.
 
-use bruit_terminal::plot::{Plot, Series, Style};
+use bruit_agent::terminal::plot::{Plot, Series, Style};
 
 use super::figures::Figures;
 use super::inputs::{Inputs, Timing};

@@ -1,7 +1,7 @@
 //! Compares plans: one input takes several values, and each value gives one row of figures.
 
+use bruit_agent::terminal::output::{Paint, Table, three_digits};
 use bruit_sim::plan::{Milestone, PlanError};
-use bruit_terminal::output::{Paint, Table, three_digits};
 use libm::log10;
 use serde::Serialize;
 

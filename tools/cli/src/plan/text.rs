@@ -1,9 +1,9 @@
 //! Formats a plan for people: first the answer, then the cost, then the assumptions.
 
-use bruit_config::AgentProfile;
+use bruit_agent::config::AgentProfile;
+use bruit_agent::terminal::output::{Cell, DIM, Paint, Table, bytes, three_digits};
 use bruit_sim::plan::Milestone;
 use bruit_sim::plan::cost::{self, Traffic, UDP_MAX};
-use bruit_terminal::output::{Cell, DIM, Paint, Table, bytes, three_digits};
 use libm::pow;
 
 use super::demand::seconds;

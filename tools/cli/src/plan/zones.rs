@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bruit::ZoneLink;
 use bruit::wire::{OVERHEAD, RawPing, SECTION_HEADER};
+use bruit_agent::terminal::output::{Paint, Table, bytes, three_digits};
 use bruit_sim::plan::PlanError;
 use bruit_sim::plan::cost::IPV4_UDP;
-use bruit_terminal::output::{Paint, Table, bytes, three_digits};
 use serde::Serialize;
 
 use super::demand::seconds;

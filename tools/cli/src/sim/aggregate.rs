@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Paint, three_digits};
 use bruit_sim::experiment::aggregate::{self, Method, Report, Setup};
 use bruit_sim::experiment::{Distribution, trace_of};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, three_digits};
 
 use super::common::{Common, engine_description, permille};
 use super::document::{Json, Object, share};

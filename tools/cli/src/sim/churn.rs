@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::{Profile, Span};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{BAD, Cell, GOOD, Paint, bytes, three_digits};
 use bruit_sim::experiment::churn::{self, Report, Row, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{BAD, Cell, GOOD, Paint, bytes, three_digits};
 
 use super::common::Common;
 use super::document::Object;

@@ -5,10 +5,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use bruit::Profile;
-use bruit_config::{Parameter, named};
+use bruit_agent::config::{Parameter, named};
+use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_sim::experiment::{Base, Engine, Runs, SetupError};
 use bruit_sim::{Latency, Link};
-use bruit_terminal::failure::{Code, Failure};
 
 use super::machine;
 

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use bruit::Profile;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Paint, Table, three_digits};
 use bruit_sim::experiment::Distribution;
 use bruit_sim::experiment::detect::{self, Report, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, Table, three_digits};
 use libm::log;
 
 use super::common::Common;

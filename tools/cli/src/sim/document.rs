@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn keys_keep_their_order() {
         let row = Object::new().with("z", f64::NAN).with("y", None::<u32>);
-        let text = bruit_terminal::output::json(&Object::scenario("x").list("rows", [row]).with("a", 1.0));
+        let text = bruit_agent::terminal::output::json(&Object::scenario("x").list("rows", [row]).with("a", 1.0));
         assert_eq!(text, r#"{"schema":1,"scenario":"x","rows":[{"z":null,"y":null}],"a":1.0}"#);
     }
 }

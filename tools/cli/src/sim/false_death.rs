@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use bruit::{Profile, Span};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Paint, bytes, three_digits};
 use bruit_sim::experiment::false_death::{self, Report, Row, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, bytes, three_digits};
 
 use super::common::{Common, Time};
 use super::document::{Object, seconds, share};

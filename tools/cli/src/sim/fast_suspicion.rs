@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bruit::Profile;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Paint;
 use bruit_sim::experiment::fast_suspicion::{self, Report, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Paint;
 
 use super::common::{Common, Time};
 use super::document::Object;

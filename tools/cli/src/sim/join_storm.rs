@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use bruit::Profile;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Paint;
 use bruit_sim::experiment::join_storm::{self, Report, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Paint;
 
 use super::common::Common;
 use super::document::Object;

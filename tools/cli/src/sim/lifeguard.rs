@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::{Profile, Span};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Paint, Table, bytes, three_digits};
+use bruit_agent::terminal::plot;
 use bruit_sim::experiment::Distribution;
 use bruit_sim::experiment::lifeguard::{self, Blocks, Figures as Run, Report, RowReport, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, Table, bytes, three_digits};
-use bruit_terminal::plot;
 
 use super::common::Common;
 use super::document::{Json, Object, seconds};

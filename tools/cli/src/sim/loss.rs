@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use bruit::Profile;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Paint, Table, three_digits};
 use bruit_sim::experiment::loss::{self, Report, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, Table, three_digits};
 
 use super::common::Common;
 use super::document::{Object, seconds};

@@ -30,8 +30,8 @@ mod steady;
 mod storm;
 mod zones;
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::plot;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::plot;
 
 /// Run an experiment with real nodes in virtual time, repeatable by its seed
 #[derive(Debug, clap::Args)]

@@ -3,11 +3,11 @@
 
 use std::path::PathBuf;
 
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Paint, three_digits};
 use bruit_sim::experiment::mongering::{self, Printed, Report, Rule, Setup};
 use bruit_sim::experiment::trace_of;
 use bruit_sim::plan::Calls;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, three_digits};
 use libm::exp;
 
 use super::common::Common;

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::{Profile, Span};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Paint;
 use bruit_sim::experiment::partition::{self, Report, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Paint;
 
 use super::common::Common;
 use super::document::{Json, Object, seconds};

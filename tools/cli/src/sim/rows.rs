@@ -1,8 +1,8 @@
 //! The table in which people see the figures of an experiment. Each figure has a row with its mean and its quantiles
 //! over all runs.
 
+use bruit_agent::terminal::output::{Cell, Paint, Table, bytes, micros, nanos, three_digits};
 use bruit_sim::experiment::{Distribution, Memory};
-use bruit_terminal::output::{Cell, Paint, Table, bytes, micros, nanos, three_digits};
 
 /// Formats one statistic of a sample, such as its mean. Returns a dash if the sample is empty.
 pub fn figure(d: Distribution, of: fn(Distribution) -> f64, show: impl Fn(f64) -> String) -> String {

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use bruit::{Class, Profile, Rule};
-use bruit_config::{RumorClass, Setting};
+use bruit_agent::config::{RumorClass, Setting};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{Paint, Table, three_digits};
+use bruit_agent::terminal::progress::Line;
 use bruit_sim::experiment::rumors::{self, Report, Setup};
 use bruit_sim::experiment::stream;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{Paint, Table, three_digits};
-use bruit_terminal::progress::Line;
 
 use super::common::{Common, setup_failure};
 use super::document::Object;

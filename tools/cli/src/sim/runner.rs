@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{self, Paint};
+use bruit_agent::terminal::plot;
+use bruit_agent::terminal::progress::Line;
 use bruit_sim::experiment::{Progress, SetupError};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{self, Paint};
-use bruit_terminal::plot;
-use bruit_terminal::progress::Line;
 
 use super::common::{Common, setup_failure};
 use super::document::Object;

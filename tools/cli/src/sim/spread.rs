@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use bruit::Profile;
-use bruit_config::named;
+use bruit_agent::config::named;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Paint, Table, three_digits};
 use bruit_sim::experiment::spread::{self, Report, Setup};
 use bruit_sim::experiment::{Distribution, Engine, Timing};
 use bruit_sim::plan::Mode;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, Table, three_digits};
 
 use super::common::{Common, engine_description, permille, setup_failure};
 use super::document::{Json, Object, share};

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::{Class, Profile};
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{Paint, Table, bytes, three_digits};
 use bruit_sim::experiment::state::{in_step, newcomer, news, repair, unrest};
 use bruit_sim::experiment::{Base, Distribution, Progress, Runs, trace_of};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{Paint, Table, bytes, three_digits};
 use clap::ValueEnum as _;
 
 use super::common::{Common, permille};

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::{Profile, Span};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{Paint, nanos, three_digits};
+use bruit_agent::terminal::{plot, processor};
 use bruit_sim::experiment::Progress;
 use bruit_sim::experiment::steady::{self, Report, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{Paint, nanos, three_digits};
-use bruit_terminal::{plot, processor};
 
 use super::common::{Common, Time, setup_failure};
 use super::document::Object;

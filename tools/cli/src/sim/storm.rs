@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::{Profile, Span};
-use bruit_config::RumorClass;
+use bruit_agent::config::RumorClass;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{BAD, Cell, GOOD, Paint, bytes, micros};
+use bruit_agent::terminal::progress::Line;
 use bruit_sim::experiment::storm::{self, Far, Report, Row, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{BAD, Cell, GOOD, Paint, bytes, micros};
-use bruit_terminal::progress::Line;
 
 use super::common::{Common, setup_failure};
 use super::document::Object;

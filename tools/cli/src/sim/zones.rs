@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bruit::{Profile, Span};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Paint;
 use bruit_sim::experiment::zones::{self, Report, Setup};
 use bruit_sim::{Latency, Link};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Paint;
 
 use super::common::{Common, Time, permille};
 use super::document::{Object, share};

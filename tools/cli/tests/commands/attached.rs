@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bruit::net::{Builder, Change, Delivery, Handle};
 use bruit::{Event, Limits, Order, Params, Profile, Topic, Voters, ZoneLink, ZoneLinks};
+use bruit_agent::config::Settings;
 use bruit_agent::prometheus_client::encoding::text::encode;
 use bruit_agent::prometheus_client::registry::Registry;
 use bruit_agent::{Attach, Attached};
-use bruit_config::Settings;
 use serde_json::Value;
 
 use crate::doctor::said;

@@ -52,7 +52,7 @@ fn write(agent: &str, (round, writer): (u64, usize), steps: &Steps) {
                     steps.confirmed.store(step + 1, Relaxed)
                 }
                 Ok(_) => {}
-                Err(no) => return assert_eq!(no.code, bruit_terminal::failure::Code::Unreachable, "{no}"),
+                Err(no) => return assert_eq!(no.code, bruit_agent::terminal::failure::Code::Unreachable, "{no}"),
             }
         }
     }

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use bruit_agent::terminal::progress::Line;
 use bruit_lab::soak::features::{Feature, Features, Layout};
 use bruit_lab::soak::{Outcome, Plan, run};
-use bruit_terminal::progress::Line;
 
 fn soak(features: Features, has_churn: bool) -> Outcome {
     let plan = Plan {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::ScopedJoinHandle;
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 pub use schedule::{Burst, DIGITS, Heard, Tally};
 
 use crate::interrupt;

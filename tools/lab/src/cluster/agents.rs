@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use bruit::Profile;
 use bruit::wire::State;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;

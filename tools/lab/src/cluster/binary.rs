@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 /// The file name of the program that runs one node.
 const FILE: &str = "bruit";

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use bruit::net::{self, Handle, Loop, Options, StartError};
 use bruit::wire::State;
 use bruit::{Config, Event, Limits, MemberRef, Name, Params};
-use bruit_nodes::{LOOPBACK, Nodes, Prepared, Setup};
-use bruit_terminal::failure::Failure;
+use bruit_agent::nodes::{LOOPBACK, Nodes, Prepared, Setup};
+use bruit_agent::terminal::failure::Failure;
 
 use super::{Cluster, LABEL, PREFIX, member, name};
 use crate::views::{ViewChange, ViewReport};
@@ -145,7 +145,7 @@ fn count(handle: &Handle, counter: &str) -> u64 {
 
 /// Runs an event loop on this thread until the loop ends, and counts its allocations.
 fn run(looped: Loop) {
-    if let Err(error) = bruit_allocations::count(|| looped.run()) {
+    if let Err(error) = bruit_agent::allocations::count(|| looped.run()) {
         eprintln!("a loop has ended: {error}");
     }
 }

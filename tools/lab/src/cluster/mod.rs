@@ -6,7 +6,7 @@ pub mod binary;
 pub mod loops;
 
 use bruit::wire::State;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use crate::views::ViewReport;
 

@@ -22,8 +22,8 @@ pub mod swarm;
 use std::time::Duration;
 
 use bruit::Profile;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 
 use crate::cluster::Cluster;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use bruit::net::Handle;
 use bruit::{Class, Config, Limits, Phase, Profile, Write};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Table;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::{join_all, millis_of, nodes, or_never, profile, runs, settling};

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use bruit::Rng;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::progress::Line;
 
 use super::{join_all, settling};
 use crate::cluster::Cluster;

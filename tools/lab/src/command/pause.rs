@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use bruit::wire::State;
 use bruit::{Config, Profile, Rng};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Table;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::progress::Line;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use bruit::net::Handle;
 use bruit::{Config, Profile};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Table;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::progress::Line;
 use serde_json::json;
 
 use super::{join_all, loops, loops_or, nodes, profile, seconds, settling};
@@ -116,14 +116,13 @@ fn measure(args: &Args) -> Result<Measured, Failure> {
     join_all(&mut watch, settling(config.probe_interval), &progress)?;
 
     let before = Counted::read(&watch.cluster);
-    let (threads, allocated_before) = (usage::threads(Loops::thread_prefix()), bruit_allocations::counted());
+    let (threads, allocated_before) = (usage::threads(Loops::thread_prefix()), allocations());
     let start = Usage::now()?;
     interrupt::sleep(Duration::from_secs(args.seconds), |passed| {
         progress.show(format_args!("quiet: {} of {} s", passed.as_secs(), args.seconds));
     })?;
     let used = Usage::now()?.since(&start);
-    let (after_threads, allocated) =
-        (usage::threads(Loops::thread_prefix()), bruit_allocations::counted() - allocated_before);
+    let (after_threads, allocated) = (usage::threads(Loops::thread_prefix()), allocations() - allocated_before);
     let after = Counted::read(&watch.cluster);
     let late = (lateness(&watch.cluster, |p50, _| p50), lateness(&watch.cluster, |_, p99| p99));
     let view_errors = watch.view_errors()?;
@@ -235,4 +234,9 @@ fn table(m: &Measured) -> Table {
         row(&mut table, what, spread, "");
     }
     table
+}
+
+/// Returns how many allocations the event loops of this process have made.
+fn allocations() -> u64 {
+    bruit_agent::allocations::counted().expect("the lab is built with the feature `count-alloc`")
 }

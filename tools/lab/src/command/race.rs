@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 use serde_json::{Map, Value};
 

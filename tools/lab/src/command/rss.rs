@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::Profile;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Table;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bruit::net::Handle;
 use bruit::{Class, Config, Order, Profile, Rng};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Table;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::{join_all, loops, loops_or, millis_of, nodes, or_never, profile, runs, settling};

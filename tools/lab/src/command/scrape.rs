@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use bruit::{Config, Profile};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Table;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::progress::Line;
 
 use super::{JOIN_WITHIN, join_all, loops, millis_of, nodes, runs};
 use crate::cluster::agents::{self, Agents, Setup};

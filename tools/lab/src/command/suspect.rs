@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use bruit::wire::State;
 use bruit::{Config, Profile};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::progress::Line;
 use nix::sys::signal::Signal;
 
 use super::strangers::make_key;

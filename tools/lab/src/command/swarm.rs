@@ -8,11 +8,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use bruit::Span;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, Paint, Table};
+use bruit_agent::terminal::progress::Line;
 use bruit_histories::check::{Excuse, Promise};
 use bruit_histories::swarm::{self, Failure as Broken, History, Report, Setup, Size};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, Paint, Table};
-use bruit_terminal::progress::Line;
 use serde_json::{Value, json};
 
 /// Run clusters with random features, networks and faults, then heal them, and check all rules

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use super::systems::{Hosts, Lane, Options, PATIENCE, System};
 use super::table::{Table, Unit, number};

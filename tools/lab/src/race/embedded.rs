@@ -1,6 +1,6 @@
 //! Streams between programs that embed a library, bruit or Zenoh. Both encrypt, or neither does.
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use super::Race;
 use super::streams::{Condition, Course, Results};

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde_json::Value;
 
 use super::Race;

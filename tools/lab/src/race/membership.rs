@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::count;
-use bruit_terminal::plot::{Plot, Series, Style, plot, series};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::count;
+use bruit_agent::terminal::plot::{Plot, Series, Style, plot, series};
 
 use super::Race;
 use super::streams::{Condition, Course, Results, steady_rate};

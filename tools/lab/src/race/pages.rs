@@ -4,8 +4,8 @@ use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::plot::Plot;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::plot::Plot;
 
 use super::headlines;
 use super::table::Table;

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::count;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::count;
 use serde_json::{Value, json};
 
 use super::systems::{Hosts, Lane, Options, Program, System};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit_terminal::output;
+use bruit_agent::terminal::output;
 use serde_json::{Value, json};
 
 use crate::figures::{Spread, rounded};

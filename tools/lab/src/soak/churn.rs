@@ -7,7 +7,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use bruit::Rng;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde_json::{Value, json};
 
 use super::fleet::{FIRST, Fleet, SEEDS, Stop};

@@ -30,8 +30,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use bruit::{Config, Limits, Rng};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::progress::Line;
 use serde_json::{Value, json};
 
 use crate::interrupt;

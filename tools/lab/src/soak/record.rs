@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{LineWriter, Write};
 use std::time::{Duration, Instant};
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde_json::Value;
 
 use super::Plan;

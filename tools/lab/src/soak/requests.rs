@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bruit::Rng;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde_json::{Value, json};
 
 use super::Plan;

@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use bruit::{Config, Profile};
+use bruit_agent::terminal::progress::Line;
 use bruit_lab::cluster::loops::{Location, Loops};
 use bruit_lab::network::{Link, Network};
 use bruit_lab::scenario::{Plan, lose_cut_and_heal};
 use bruit_lab::watch::Watch;
-use bruit_terminal::progress::Line;
 
 const HOSTS: usize = 3;
 const LOSS: f64 = 0.2;

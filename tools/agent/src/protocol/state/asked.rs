@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::config::RumorClass;
+use crate::terminal::failure::{Code, Failure};
 use bruit::MergeRule;
-use bruit_config::RumorClass;
-use bruit_terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::hex::from_hex;

@@ -4,7 +4,7 @@
 //! it. A backslash is doubled. So different keys never have the same spelling, every spelling can be read back, and
 //! most keys are spelled as they are.
 
-use bruit_terminal::screen::is_unprintable;
+use crate::terminal::screen::is_unprintable;
 
 use crate::protocol::hex::{from_hex, to_hex};
 

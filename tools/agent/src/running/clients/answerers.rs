@@ -8,8 +8,8 @@ use std::task::{Context, Poll};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::Failure;
 use bruit::net::{Asked, Handle, Questions};
-use bruit_terminal::failure::Failure;
 
 use crate::protocol::event::timestamp;
 use crate::protocol::questions::{Payload, Question};

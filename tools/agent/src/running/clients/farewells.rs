@@ -4,9 +4,9 @@ use std::io::{self, Write};
 use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
+use crate::terminal::output;
 use bruit::Phase;
 use bruit::net::Handle;
-use bruit_terminal::output;
 
 use crate::protocol::encoder::write_document;
 use crate::protocol::sockets::Stream;

@@ -6,8 +6,8 @@ use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use crate::terminal::output;
 use bruit::Event;
-use bruit_terminal::output;
 
 use crate::protocol::event;
 use crate::running::threads::locked;

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::CommandError;
-use bruit_terminal::failure::{Code, Failure};
 
 use super::answerers::Answerers;
 use super::farewells::Farewells;

@@ -7,8 +7,8 @@ use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
+use crate::terminal::failure::Failure;
+use crate::terminal::output;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use serde::Serialize;

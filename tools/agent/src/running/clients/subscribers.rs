@@ -4,7 +4,7 @@ use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use bruit_terminal::output;
+use crate::terminal::output;
 use serde_json::Value;
 
 use super::lines::{Reader, Writer, lines};

@@ -7,7 +7,7 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bruit_terminal::failure::{Code, Failure};
+use crate::terminal::failure::{Code, Failure};
 
 use crate::running::threads::locked;
 

@@ -5,10 +5,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::QuestionError;
 use bruit::net::{ClusterKeys, ClusterKeysError, CommandError, KeyringChange, SetSealingError};
 use bruit::seal::{KeyId, Sealing};
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::keys::{key_edit, key_file};
 use crate::protocol::event::Level;

@@ -3,11 +3,11 @@
 use std::sync::mpsc::{Sender, sync_channel};
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 use bruit::Refusal;
 use bruit::net::{ClusterKeys, ClusterKeysError, CommandError, KeyReport, MemberKeys};
 use bruit::seal::KeyId;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
 
 use super::following::Following;
 use crate::keys::key_file;

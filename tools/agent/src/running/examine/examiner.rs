@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use crate::config::AgentProfile;
+use crate::config::{Compared, Settings};
 use bruit::net::Handle;
-use bruit_config::AgentProfile;
-use bruit_config::{Compared, Settings};
 
 use super::settings::Reply;
 use crate::running::threads::locked;
@@ -45,7 +45,7 @@ pub struct OwnSettings {
 
 impl OwnSettings {
     fn new(settings: &Settings) -> Arc<Self> {
-        let (compared, value_max) = (bruit_config::compared(settings), settings.limits.state_value as usize);
+        let (compared, value_max) = (crate::config::compared(settings), settings.limits.state_value as usize);
         Arc::new(Self { reply: Reply::new(&compared, settings.profile, REPLY_MAX.min(value_max)), compared })
     }
 }

@@ -11,9 +11,9 @@ mod settings;
 use std::sync::{Arc, TryLockError};
 use std::time::Duration;
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::Member;
 use bruit::{Name, Phase};
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::examination::{Examination, Group};
 use crate::running::links::Links;

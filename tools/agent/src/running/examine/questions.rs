@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 use bruit::net::{Answers, Asked};
 use bruit::{Name, Question, Unanswered};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
 
 use super::clocks;
 use super::examiner::Examiner;

@@ -1,8 +1,8 @@
 //! The form in which an agent describes its settings, and their comparison.
 
+use crate::config::{AgentProfile, Compared, are_both_defaults, compared_defaults};
+use crate::terminal::output;
 use bruit::NodeId;
-use bruit_config::{AgentProfile, Compared, are_both_defaults, compared_defaults};
-use bruit_terminal::output;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::examination::{Difference, Group};

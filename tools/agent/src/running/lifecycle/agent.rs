@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
-use bruit_config::Settings;
+use crate::config::Settings;
 
 use super::args::Args;
 use super::default_folder::DefaultFolders;

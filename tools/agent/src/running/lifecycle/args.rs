@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use crate::config::{AgentProfile, Flags, HttpAddr, LogFormat, MinorityWrites, Resolved, Setting, key_value, named};
+use crate::terminal::failure::Failure;
 use bruit::net::Loops;
 use bruit::seal::default_key_path;
-use bruit_config::{AgentProfile, Flags, HttpAddr, LogFormat, MinorityWrites, Resolved, Setting, key_value, named};
-use bruit_terminal::failure::Failure;
 
 use super::default_folder::DefaultFolders;
 
@@ -157,7 +157,8 @@ impl Args {
     /// # Errors
     /// If a setting is not valid. The error lists every mistake.
     pub fn resolve(&self) -> Result<Resolved, Failure> {
-        let mut resolved = bruit_config::resolve(&self.flags(), &bruit_config::environment(), self.config.as_deref())?;
+        let mut resolved =
+            crate::config::resolve(&self.flags(), &crate::config::environment(), self.config.as_deref())?;
         let settings = &mut resolved.settings;
         if settings.key_file.is_none() && !settings.unsealed {
             settings.key_file = default_key_path();

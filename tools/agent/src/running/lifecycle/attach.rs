@@ -7,10 +7,10 @@ use std::sync::mpsc::channel;
 use std::thread::JoinHandle;
 use std::{error, fmt};
 
+use crate::config::{LogFormat, Origin, Settings};
+use crate::terminal::failure::Failure;
 use bruit::net::seeds::{Resolver, Seeds};
 use bruit::net::{Handle, Tap};
-use bruit_config::{LogFormat, Origin, Settings};
-use bruit_terminal::failure::Failure;
 
 use super::listening::{Listening, control_paths};
 use super::start::{assemble, start_dispatch};

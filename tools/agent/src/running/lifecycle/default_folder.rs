@@ -7,9 +7,9 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use crate::config::{Origin, Resolved, Settings};
+use crate::terminal::failure::{Code, Failure};
 use bruit::NodeId;
-use bruit_config::{Origin, Resolved, Settings};
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::keys::private_file::sync_folder;
 

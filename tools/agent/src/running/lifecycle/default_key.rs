@@ -1,9 +1,9 @@
 //! Gives the user's default key to an agent that has no other.
 
+use crate::config::{Origin, Resolved};
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::seeds::Resolver;
 use bruit::net::{DefaultKey, DefaultKeyError};
-use bruit_config::{Origin, Resolved};
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::running::network::seeds;
 

@@ -3,9 +3,9 @@
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
+use crate::config::Settings;
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::seeds::{ANSWER_WITHIN, Failures, Found, PAUSE_MAX, PAUSE_MIN, Resolver};
-use bruit_config::Settings;
-use bruit_terminal::failure::{Code, Failure};
 
 use super::args::Args;
 use super::reload::reload_seeds;

@@ -7,7 +7,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
-use bruit_terminal::input::is_pipe;
+use crate::terminal::input::is_pipe;
 
 use super::agent::Agent;
 use super::reload;

@@ -4,9 +4,9 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::Failure;
 use bruit::net::CommandError;
 use bruit::{Event, Phase};
-use bruit_terminal::failure::Failure;
 
 use super::agent::Agent;
 use crate::protocol::event::Level;

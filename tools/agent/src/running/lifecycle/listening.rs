@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use bruit_config::Settings;
+use crate::config::Settings;
 
 use crate::protocol::sockets;
 use crate::running::log::Log;

@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
+use crate::config::Settings;
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::{DefaultKeyError, Loop, Options, StartError, reaches};
 use bruit::seal::{Key, Sealing};
 use bruit::{BootId, Identity, Instant, Node, Params};
-use bruit_config::Settings;
-use bruit_terminal::failure::{Code, Failure};
 
 use super::default_key;
 use crate::keys::key_file;
@@ -19,7 +19,7 @@ use crate::running::network::interfaces::Interfaces;
 /// # Errors
 /// [`Code::Invalid`], with the reason.
 pub fn check(settings: &Settings) -> Result<(), Failure> {
-    settings.net.check().map_err(|error| bruit_config::invalid(&error))?;
+    settings.net.check().map_err(|error| crate::config::invalid(&error))?;
     let mut addr = address::choose(&Interfaces::now(), settings.bind, settings.advertise, &[]).addr;
     // The default address gives way to `[::]` if that is needed.
     if settings.advertise.is_some() && !settings.bind.ip().is_unspecified() && !reaches(settings.bind, addr) {
@@ -32,7 +32,7 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
     let tags = tags(settings);
     let identity = identity(settings, &tags, addr, BootId::from_u64(1))?;
     Node::new(trial_params(settings)?, &identity, 0, Instant::ZERO)
-        .map_err(|error| bruit_config::invalid(&error))
+        .map_err(|error| crate::config::invalid(&error))
         .map(drop)
 }
 
@@ -64,7 +64,7 @@ fn params_with(settings: &Settings, sealing: Option<Sealing>) -> Result<Params, 
         params = params.with_accepted_cluster(label);
     }
     match sealing {
-        Some(sealing) => params.with_sealing(sealing).map_err(|error| bruit_config::invalid(&error)),
+        Some(sealing) => params.with_sealing(sealing).map_err(|error| crate::config::invalid(&error)),
         None => Ok(params.unsealed()),
     }
 }
@@ -79,7 +79,7 @@ pub fn memory_bytes(settings: &Settings) -> Result<usize, Failure> {
     let (of_node, identity) = (Node::memory_bytes(&params), identity(settings, &tags, bind, BootId::from_u64(1))?);
     let loops = Loop::divided(settings.loops, params, &identity, &[], &Options { bind, ..settings.net.clone() });
     if let Err(StartError::Config(error)) = &loops {
-        return Err(bruit_config::invalid(error));
+        return Err(crate::config::invalid(error));
     }
     Ok(loops.map_or(of_node, |(_loops, handle)| handle.info().memory_bytes))
 }

@@ -2,8 +2,8 @@
 //! determine the identity of the node, or how much memory it allocates at its start. The log names each changed setting
 //! that needs a restart.
 
-use bruit_config::{KEYS, Origin, Resolved, Settings};
-use bruit_terminal::failure::{Code, Failure};
+use crate::config::{KEYS, Origin, Resolved, Settings};
+use crate::terminal::failure::{Code, Failure};
 
 use super::agent::Agent;
 use super::args::Args;

@@ -7,13 +7,13 @@ use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
+use crate::config::{Origin, Resolved, Settings};
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output::count;
 use bruit::Params;
 use bruit::folder::FolderError;
 use bruit::net::seeds::{Found, Resolver, Seeds};
 use bruit::net::{self, Options, StartError};
-use bruit_config::{Origin, Resolved, Settings};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::count;
 
 use super::agent::Agent;
 use super::args::Args;
@@ -218,7 +218,7 @@ fn not_started(error: StartError) -> Failure {
         return Failure::new(Code::Failed, format_args!("cannot start: {error}")).advise(default_folder::ADVICE);
     }
     match error {
-        StartError::Config(error) => bruit_config::invalid(&error),
+        StartError::Config(error) => crate::config::invalid(&error),
         StartError::FamiliesDiffer { .. } => Failure::new(Code::Invalid, error),
         StartError::PortTaken(_)
         | StartError::NoPermission(_)

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
+use crate::config::Settings;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 use bruit::net::seeds::Resolver;
 use bruit::{Event, JoinRefusal};
-use bruit_config::Settings;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
 
 use super::agent::Agent;
 use super::args::Args;

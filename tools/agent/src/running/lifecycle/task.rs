@@ -6,7 +6,7 @@ use std::sync::mpsc::{Sender, channel, sync_channel};
 use std::thread::Builder;
 use std::time::Duration;
 
-use bruit_terminal::failure::{Code, Failure};
+use crate::terminal::failure::{Code, Failure};
 use clap::{Args as _, Command, FromArgMatches};
 
 use super::args::Args;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use bruit_terminal::output::named;
+use crate::terminal::output::named;
 
 use super::picture::{Link, Part, Tested};
 

@@ -17,9 +17,9 @@ mod verdict;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use crate::config::Settings;
 use bruit::Name;
 use bruit::net::Asked;
-use bruit_config::Settings;
 use serde::Serialize;
 
 use crate::protocol::examination::TestedLinks;

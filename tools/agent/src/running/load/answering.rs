@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
+use crate::terminal::output;
 use bruit::net::Asked;
 use bruit::{Name, Question, Unanswered};
-use bruit_terminal::output;
 
 use super::Loads;
 use super::part::{Part, SETTLE_EVERY, cannot};

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use crate::terminal::processor;
 use bruit::NodeId;
 use bruit::net::{Delivery, Handle};
-use bruit_terminal::processor;
 
 use crate::protocol::load::{Ages, Figures, Run, Stamp};
 use crate::protocol::measuring::counters::{of_node, since};

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 use bruit::Question;
 use bruit::net::Answers;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
 
 use super::Loads;
 use crate::protocol::Refused;

@@ -5,9 +5,9 @@
 
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::{CommandError, Handle};
 use bruit::{Class, Publication, RumorId, Topic};
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::Refused;
 use crate::protocol::load::{Published, Publishing, STAMP, Stamp, TOPIC};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use bruit_terminal::output::count;
+use crate::terminal::output::count;
 use serde_json::Value;
 
 use super::throttle::Entry;

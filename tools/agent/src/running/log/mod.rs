@@ -13,11 +13,11 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use bruit_config::LogFormat;
-use bruit_terminal::journal::{self, Priority};
-use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, PLAIN, Paint};
-use bruit_terminal::plain_file;
-use bruit_terminal::screen::{indented, printable};
+use crate::config::LogFormat;
+use crate::terminal::journal::{self, Priority};
+use crate::terminal::output::{self, BAD, DIM, DOUBTFUL, PLAIN, Paint};
+use crate::terminal::plain_file;
+use crate::terminal::screen::{indented, printable};
 use serde_json::Value;
 
 use crate::protocol::event::{Level, timestamp};

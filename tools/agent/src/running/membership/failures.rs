@@ -9,10 +9,10 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use crate::terminal::output;
 use bruit::net::{Answers, Asked, Handle};
 use bruit::wire::State;
 use bruit::{Event, Name, Question};
-use bruit_terminal::output;
 
 use crate::running::convert::millis;
 use crate::running::threads::{locked, thread};

@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use crate::terminal::output;
 use bruit::net::{Handle, Member};
 use bruit::{BootId, Event, MemberRef, NodeId, Phase};
-use bruit_terminal::output;
 use serde_json::Value;
 
 use crate::protocol::event::Level;

@@ -1,11 +1,11 @@
 //! Answers `bruit remove`: removes one member, all members of a lost zone, or all that are missing. Also answers
 //! `bruit force-voters-gone`.
 
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 use bruit::net::{CommandError, Handle, Member};
 use bruit::wire::State;
 use bruit::{NodeId, Refusal};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
 
 use crate::protocol::view::{ForcedSeats, Removed, RemovedMissing, RemovedZone};
 use crate::running::convert::refused;

@@ -5,12 +5,12 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::config::{MinorityWrites, Settings};
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 use bruit::net::{Handle, Member, SetVotersError, Surveyed};
 use bruit::wire::State;
 use bruit::{Event, NodeId, SeenVoters, Standing, Voters};
-use bruit_config::{MinorityWrites, Settings};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
 
 use crate::protocol::event::Level;
 use crate::protocol::view;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::{Handle, SetTagsError};
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::view;
 use crate::running::convert;

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Instant;
 
+use crate::config::Settings;
 use bruit::net::Handle;
 use bruit::{Event, Notice, Phase};
-use bruit_config::Settings;
 
 use super::keys_in_conflict::KeysInConflict;
 use super::rates::Rates;

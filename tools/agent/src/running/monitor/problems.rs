@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bruit_terminal::output::{count, micros, named, named_of};
-use bruit_terminal::shell;
+use crate::terminal::output::{count, micros, named, named_of};
+use crate::terminal::shell;
 
 use super::history::Monitor;
 use super::snapshot::Snapshot;

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use crate::terminal::output::count;
 use bruit::net::Zone;
 use bruit::{DropReason, NodeId};
-use bruit_terminal::output::count;
 
 use super::history::Monitor;
 use super::problems;

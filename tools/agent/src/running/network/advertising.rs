@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use crate::config::Settings;
 use bruit::Notice;
-use bruit_config::Settings;
 
 use super::address::{self, Advertised};
 use super::interfaces::{Interfaces, Watch};

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::terminal::output::named;
 use bruit::net::{Handle, Member, reaches, source_towards};
-use bruit_terminal::output::named;
 
 use crate::protocol::event::Level;
 use crate::running::log::Log;

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::config::{Seed, Settings};
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::seeds::{Found, Host, LastLookup, Orders, Seeds};
 use bruit::net::{CommandError, Handle};
-use bruit_config::{Seed, Settings};
-use bruit_terminal::failure::{Code, Failure};
 
 use super::address;
 use super::advertising::Advertising;

@@ -3,7 +3,7 @@
 use std::io::{self, BufReader};
 use std::sync::Mutex;
 
-use bruit_terminal::failure::{Code, Failure};
+use crate::terminal::failure::{Code, Failure};
 
 use super::answers;
 use super::asking::{Versioned, refused};

@@ -3,11 +3,11 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use crate::config::Seed;
+use crate::terminal::failure::{Code, Failure};
 use bruit::NodeId;
 use bruit::seal::{KeyId, Sealing};
 use bruit::wire::State;
-use bruit_config::Seed;
-use bruit_terminal::failure::{Code, Failure};
 use serde_json::Value;
 
 use crate::protocol::view::{

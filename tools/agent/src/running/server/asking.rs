@@ -3,9 +3,9 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::{Answer, Answers, Handle};
 use bruit::{Question, QuestionError};
-use bruit_terminal::failure::{Code, Failure};
 use serde::Serialize;
 
 use crate::protocol::Refused;

@@ -1,6 +1,6 @@
 //! Refuses the requests that cannot work on a node that belongs to a program.
 
-use bruit_terminal::failure::Failure;
+use crate::terminal::failure::Failure;
 
 use crate::protocol::Request;
 use crate::running::context::Context;

@@ -4,8 +4,8 @@ use std::io::{BufReader, ErrorKind, Write};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 use serde::Serialize;
 
 use super::gate::{Gate, Waiting};

@@ -8,9 +8,9 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use crate::config::{Seed, Settings};
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::seeds::Resolver;
-use bruit_config::{Seed, Settings};
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::protocol::NOT_STARTED;
 use crate::protocol::reloaded::Reloaded;
@@ -212,13 +212,13 @@ mod tests {
     use bruit::net::seeds::FIRST_IS_ENOUGH;
     use std::sync::mpsc::channel;
 
-    use bruit_config::{Environment, Flags};
+    use crate::config::{Environment, Flags};
 
     use super::*;
 
     /// Returns the gate of an agent with these seeds, and the time at which it began to wait.
     fn gate(seeds: &[&str]) -> (Gate, Instant) {
-        let resolved = bruit_config::resolve(&Flags::default(), &Environment::default(), None).expect("the defaults");
+        let resolved = crate::config::resolve(&Flags::default(), &Environment::default(), None).expect("the defaults");
         let settings = Settings { join: seeds.iter().map(ToString::to_string).collect(), ..resolved.settings };
         let resolver = Resolver::new(|_, _| Err("no such name".to_owned()));
         let gate = Gate::new(&settings, resolver, Arc::default(), channel().0);

@@ -7,9 +7,9 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::{CommandError, Delivery, Rumor};
 use bruit::{Class, Publication, Refusal, RumorId, Topic};
-use bruit_terminal::failure::{Code, Failure};
 
 use super::answers::named;
 use crate::protocol::compact::{self, Frame};

@@ -3,8 +3,8 @@
 use std::io::{self, BufReader, ErrorKind, Write};
 use std::time::Duration;
 
+use crate::terminal::output;
 use bruit::Event;
-use bruit_terminal::output;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::sockopt::set_socket_send_buffer_size;
 

@@ -6,9 +6,9 @@ use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
 
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output::json;
 use bruit::net::{Handle, View, ViewMember, ViewValue};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::json;
 use serde::Serialize;
 
 use super::duplex;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use bruit_terminal::failure::{Code, Failure};
+use crate::terminal::failure::{Code, Failure};
 
 use super::replica::Replica;
 use crate::protocol::state::asked;

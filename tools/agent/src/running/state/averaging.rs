@@ -1,6 +1,6 @@
 //! Answers requests about averages that the members compute by gossip.
 
-use bruit_terminal::failure::{Code, Failure};
+use crate::terminal::failure::{Code, Failure};
 
 use super::replica::Replica;
 use crate::protocol::state::asked;

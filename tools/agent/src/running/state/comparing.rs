@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::Failure;
 use bruit::NodeId;
 use bruit::net::{Handle, Surveyed};
 use bruit::wire::Progress;
-use bruit_terminal::failure::Failure;
 
 use super::holding::require_ready;
 use super::reading::{missing, owner};

@@ -1,7 +1,7 @@
 //! Describes the folding of shared keys, which replaces old writes by a checkpoint when all members have confirmed them.
 
+use crate::terminal::failure::Failure;
 use bruit::net::Handle;
-use bruit_terminal::failure::Failure;
 
 use crate::protocol::view::{Folding, Stranded};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::Handle;
-use bruit_terminal::failure::{Code, Failure};
 
 /// How long to wait if the request sets no time limit. Clients wait a second longer for an answer.
 const WAIT: Duration = Duration::from_secs(4);

@@ -4,10 +4,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::shell;
 use bruit::net::{CommandError, Contributed, Handle, Merged, SharedKey, Value};
 use bruit::{MergeRule, NodeId};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::shell;
 
 use super::replica::Replica;
 use super::roster::Roster;

@@ -1,8 +1,8 @@
 //! A copy of the member list at one moment, in which members can be found by id or name.
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::NodeId;
 use bruit::net::{Handle, Member};
-use bruit_terminal::failure::{Code, Failure};
 
 /// The members, sorted by id.
 pub struct Roster(Vec<Member>);

@@ -4,9 +4,9 @@
 use std::sync::{Mutex, MutexGuard, TryLockError};
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::NodeId;
 use bruit::net::{CommandError, Handle, Surveyed};
-use bruit_terminal::failure::{Code, Failure};
 
 use crate::running::clients::asker::Asker;
 use crate::running::convert;

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::Failure;
+use crate::terminal::output;
 use bruit::{NodeId, StateRef, net};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output;
 use serde_json::Value;
 
 use super::reading::{self, Listing};

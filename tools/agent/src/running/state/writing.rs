@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::terminal::failure::{Code, Failure};
 use bruit::net::{CommandError, KeyOp, KeyWrite};
 use bruit::{Class, Refusal, SharedOp, SharedWrite, Span, Write};
-use bruit_terminal::failure::{Code, Failure};
 
 use super::bindings::Change;
 use super::holding::Waiting;

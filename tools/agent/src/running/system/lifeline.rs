@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, sync_channel};
 use std::time::Duration;
 
-use bruit_config::Settings;
-use bruit_terminal::failure::Failure;
+use crate::config::Settings;
+use crate::terminal::failure::Failure;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::retry_on_intr;
 use rustix::process::geteuid;

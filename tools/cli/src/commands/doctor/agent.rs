@@ -1,7 +1,7 @@
 //! Sorts the problems that the agent itself reports into checks.
 
 use bruit_agent::protocol::status::{Problem, Status};
-use bruit_terminal::output::{count, micros};
+use bruit_agent::terminal::output::{count, micros};
 
 use super::Check;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bruit_agent::protocol::examination::{Clock, Examination};
-use bruit_terminal::output::{count, named};
+use bruit_agent::terminal::output::{count, named};
 
 use super::Check;
 

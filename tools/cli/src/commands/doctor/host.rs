@@ -3,7 +3,7 @@
 use std::fs;
 
 use bruit_agent::protocol::view::Info;
-use bruit_terminal::output::bytes;
+use bruit_agent::terminal::output::bytes;
 
 use super::Check;
 

@@ -1,7 +1,7 @@
 //! Judges the test of who hears whom.
 
 use bruit_agent::protocol::examination::{Examination, TestedLinks};
-use bruit_terminal::output::count;
+use bruit_agent::terminal::output::count;
 
 use super::Check;
 

@@ -16,9 +16,9 @@ use bruit_agent::protocol::examination::Examination;
 use bruit_agent::protocol::status::{Severity, Status};
 use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::{self, BAD, DIM, DOUBTFUL, GOOD, Paint, count};
-use bruit_terminal::screen::printable;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::{self, BAD, DIM, DOUBTFUL, GOOD, Paint, count};
+use bruit_agent::terminal::screen::printable;
 use serde::Serialize;
 
 use crate::time::Time;

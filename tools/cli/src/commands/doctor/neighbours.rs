@@ -8,7 +8,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 
 use bruit_agent::protocol::status::Status;
-use bruit_terminal::output::count;
+use bruit_agent::terminal::output::count;
 
 use super::Check;
 

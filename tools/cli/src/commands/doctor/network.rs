@@ -3,7 +3,7 @@
 
 use bruit::wire::MIN_MAX_DATAGRAM;
 use bruit_agent::protocol::examination::{Examination, LongValue, Route};
-use bruit_terminal::output::{count, named};
+use bruit_agent::terminal::output::{count, named};
 
 use super::Check;
 

@@ -8,9 +8,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use bruit::FastSuspicion;
+use bruit_agent::config::AgentProfile;
 use bruit_agent::protocol::view::Info;
-use bruit_config::AgentProfile;
-use bruit_terminal::output::micros;
+use bruit_agent::terminal::output::micros;
 
 use super::Check;
 

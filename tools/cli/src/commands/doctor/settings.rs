@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use bruit_agent::config::AgentProfile;
 use bruit_agent::protocol::examination::{Comparison, Difference, Examination, Group};
 use bruit_agent::protocol::status::Severity;
-use bruit_config::AgentProfile;
-use bruit_terminal::output::{count, named};
+use bruit_agent::terminal::output::{count, named};
 
 use super::Check;
 

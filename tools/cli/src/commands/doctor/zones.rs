@@ -1,7 +1,7 @@
 //! Finds members that have no zone, in a cluster whose other members have one.
 
 use bruit_agent::protocol::status::Status;
-use bruit_terminal::output::named;
+use bruit_agent::terminal::output::named;
 
 use super::Check;
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use bruit_agent::protocol::view::Info;
 use bruit_agent::protocol::{Client, Next, Request, Subscribe, parse};
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde::Deserialize;
 
 use super::Agent;

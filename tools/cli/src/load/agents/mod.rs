@@ -17,8 +17,8 @@ use bruit_agent::protocol::load::{Figures, Published};
 use bruit_agent::protocol::measuring::counters;
 use bruit_agent::protocol::view::{Info, Members, Stat};
 use bruit_agent::protocol::{Client, Request};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::progress::Line;
 
 use super::reader::{Arrivals, Heard};
 use super::report::{Measured, Outcome};

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bruit_agent::protocol::load::Published;
 use bruit_agent::protocol::measuring::{PAUSE_MAX, Pacer};
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Next, Publish, Refused, Request, Sender, line, parse};
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde::Deserialize;
 
 use super::Agent;

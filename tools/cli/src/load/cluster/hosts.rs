@@ -4,7 +4,7 @@
 use bruit::Sketch;
 use bruit_agent::protocol::load::{Figures, Published};
 use bruit_agent::protocol::view::Distribution;
-use bruit_terminal::output::{BAD, BOLD, Cell, PLAIN, Paint, Table, bytes, micros};
+use bruit_agent::terminal::output::{BAD, BOLD, Cell, PLAIN, Paint, Table, bytes, micros};
 use serde::Serialize;
 
 use super::member::{Answer, Silent};

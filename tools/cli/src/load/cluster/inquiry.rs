@@ -10,8 +10,8 @@ use bruit_agent::protocol::hex::from_hex;
 use bruit_agent::protocol::load::{self, Heard, Phase, Publishing, Reply, Run, Step, TTL};
 use bruit_agent::protocol::view::{Info, Members, Stat};
 use bruit_agent::protocol::{Client, Control, Next, Request, line, parse};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::progress::Line;
 
 use super::member::{Host, Replies, Silent, no_answer};
 

@@ -15,8 +15,8 @@ use bruit_agent::protocol::load::{Figures, Published, Publishing};
 use bruit_agent::protocol::measuring::counters;
 use bruit_agent::protocol::view::Stat;
 use bruit_agent::protocol::{Client, Control, Request};
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::progress::Line;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::progress::Line;
 
 use super::ages::Ages;
 use super::reader::Arrivals;

@@ -11,9 +11,9 @@ mod template;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::input::Input;
-use bruit_terminal::output;
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::input::Input;
+use bruit_agent::terminal::output;
 use clap::builder::PossibleValuesParser;
 use serde::Serialize;
 use serde_json::Value;
@@ -104,7 +104,7 @@ fn earlier_document(out: &Path, args: &Args) -> Result<String, Failure> {
     }
     let advice = "move it away, or give another folder with --out";
     let bytes = Input { what: "document of experiments", max: 4 << 20, advice, code: Code::Failed }.read(&path)?;
-    let text = bruit_terminal::text::decode(&bytes)
+    let text = bruit_agent::terminal::text::decode(&bytes)
         .map_err(|wrong| Failure::new(Code::Failed, format_args!("{}: {wrong}", path.display())))?;
     if template::parts(&text).head == head(args.seed, &template::template()) {
         return Ok(text);

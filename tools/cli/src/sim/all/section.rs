@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::terminal::failure::{Code, Failure};
 use clap::{Args, Command};
 use serde_json::Value;
 

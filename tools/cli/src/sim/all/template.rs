@@ -4,7 +4,7 @@
 //! is removed if the statement is true. If a statement is false or has not been checked, its section is not written.
 //! Each section begins with `## `, and has its name in backquotes on that line.
 
-use bruit_terminal::failure::{Code, Failure};
+use bruit_agent::terminal::failure::{Code, Failure};
 
 use super::section::Section;
 

@@ -1,6 +1,6 @@
 //! Plots about averaging by gossip: how far the estimate of the least accurate node is from the true value.
 
-use bruit_terminal::plot::{Plot, Series, Style, plot, series};
+use bruit_agent::terminal::plot::{Plot, Series, Style, plot, series};
 
 use crate::sim::aggregate::{Results, Row};
 

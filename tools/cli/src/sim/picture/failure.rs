@@ -1,8 +1,8 @@
 //! Plots about crashes, and about living members that are declared dead.
 
+use bruit_agent::terminal::plot::{Plot, Style, plot, series};
 use bruit_sim::experiment::loss::SAMPLE_EVERY;
 use bruit_sim::experiment::{false_death as losses, lifeguard as blocks};
-use bruit_terminal::plot::{Plot, Style, plot, series};
 
 use crate::sim::{detect, false_death, lifeguard, loss};
 

@@ -1,7 +1,7 @@
 //! Plots about members that join, leave or return, and how soon all other members know.
 
+use bruit_agent::terminal::plot::{Plot, Style, plot, series};
 use bruit_sim::experiment::churn::Row;
-use bruit_terminal::plot::{Plot, Style, plot, series};
 
 use super::over_time;
 use crate::sim::{churn, join_storm, mass_restart, partition};

@@ -10,8 +10,8 @@ mod spread;
 mod state;
 mod steady;
 
+use bruit_agent::terminal::plot::{Series, Style, series};
 use bruit_sim::experiment::Moment;
-use bruit_terminal::plot::{Series, Style, series};
 
 pub use aggregate::averaging;
 pub use failure::{detection, false_deaths, false_positives, group, latency, tradeoff};

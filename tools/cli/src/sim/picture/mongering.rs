@@ -1,6 +1,6 @@
 //! Plots about rumor mongering: how many nodes never receive a rumor, and how many copies are sent.
 
-use bruit_terminal::plot::{Plot, Style, plot, series};
+use bruit_agent::terminal::plot::{Plot, Style, plot, series};
 use libm::exp;
 
 use crate::sim::mongering::{Results, RuleName};

@@ -1,9 +1,9 @@
 //! Plots about published rumors: how many nodes are not reached by gossip, and how rumors are delivered if all nodes
 //! publish at once.
 
-use bruit_config::Setting;
+use bruit_agent::config::Setting;
+use bruit_agent::terminal::plot::{Plot, Style, plot, series};
 use bruit_sim::experiment::rumors::Row;
-use bruit_terminal::plot::{Plot, Style, plot, series};
 
 use super::over_time;
 use crate::sim::rumors::Results;

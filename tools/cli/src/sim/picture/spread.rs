@@ -1,9 +1,9 @@
 //! Plots about the spread of one update: the share of nodes that know it over time, and how this time grows with the
 //! cluster.
 
+use bruit_agent::terminal::plot::{Plot, Style, plot, series};
 use bruit_sim::experiment::spread::Coverage;
 use bruit_sim::experiment::{Engine, Timing};
-use bruit_terminal::plot::{Plot, Style, plot, series};
 
 use crate::sim::common::engine_description;
 use crate::sim::spread::{Results, unit};

@@ -1,6 +1,6 @@
 //! Plots about the repair of replicated state.
 
-use bruit_terminal::plot::{Plot, Series, Style, plot, series};
+use bruit_agent::terminal::plot::{Plot, Series, Style, plot, series};
 
 use crate::sim::state::{Results, Row};
 

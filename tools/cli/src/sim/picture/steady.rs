@@ -1,6 +1,6 @@
 //! Plots about a cluster in which nothing happens, by the number of nodes.
 
-use bruit_terminal::plot::{Plot, Series, Style, plot, series};
+use bruit_agent::terminal::plot::{Plot, Series, Style, plot, series};
 
 use crate::sim::steady::Results;
 

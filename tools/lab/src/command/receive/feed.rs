@@ -8,8 +8,8 @@ use std::time::Duration;
 use bruit::net::Handle;
 use bruit::wire::{Binding, Header, Rumor, Writer};
 use bruit::{Class, ClusterKey, NodeId, RumorId, Topic};
-use bruit_nodes::LOOPBACK;
-use bruit_terminal::failure::Failure;
+use bruit_agent::nodes::LOOPBACK;
+use bruit_agent::terminal::failure::Failure;
 use nix::sys::socket::{ControlMessage, MsgFlags, SockaddrStorage, sendmsg};
 
 use super::{CLUSTER, PAYLOAD};

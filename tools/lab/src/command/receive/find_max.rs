@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{Delivery, Loops, RumorReader};
 use bruit::{Order, Topic};
-use bruit_nodes::Nodes;
-use bruit_nodes::search::Search;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Table;
-use bruit_terminal::progress::Line;
+use bruit_agent::nodes::Nodes;
+use bruit_agent::nodes::search::Search;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::feed::{self, Feed, RUMORS_IN_MESSAGE, TIMED};

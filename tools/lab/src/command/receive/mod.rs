@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use bruit::net::{Handle, Loops, Options};
 use bruit::{Config, Limits, Name, Params, Profile};
-use bruit_nodes::{LOOPBACK, Nodes, Setup};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::Table;
-use bruit_terminal::progress::Line;
+use bruit_agent::nodes::{LOOPBACK, Nodes, Setup};
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 

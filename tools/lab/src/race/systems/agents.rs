@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bruit::Profile;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde_json::{Value, json};
 
 use super::{ANSWER_WITHIN, Carrier, Hosts, Members, PATIENCE};

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
 use std::process::Command;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use super::PATIENCE;
 use crate::cluster::agents::Location;

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub(crate) use agents::{Bruit, Options};
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use embedded::Embedded;
 pub(crate) use hosts::Hosts;
 pub(crate) use process::Process;
@@ -77,7 +77,7 @@ impl System {
                 "build it with `cargo build --release --manifest-path benches/zenoh/Cargo.toml --target-dir target`",
             ],
             Self::Libraries => {
-                ["peers", "--libraries", "build it with `cargo build --release -p bruit-peers --features peers`"]
+                ["peers", "--libraries", "build it with `cargo build --release -p bruit-benches --features peers`"]
             }
         }
     }

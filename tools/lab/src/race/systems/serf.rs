@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bruit::wire::State;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use rmpv::decode::{read_value, read_value_ref};
 use rmpv::{Value, ValueRef};
 

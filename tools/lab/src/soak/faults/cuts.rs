@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use super::super::cut::{Cut, Shape};
 use super::super::fleet::ip;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use super::super::fleet::{FIRST, Stop};
 use super::{Fault, Scene};

@@ -12,7 +12,7 @@ mod stops;
 use std::time::Duration;
 
 use bruit::Rng;
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use super::Plan;
 use super::features::Feature;

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 use serde_json::json;
 
 use super::super::fleet::{FIRST, Fleet};

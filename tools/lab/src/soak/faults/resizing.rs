@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use super::super::features::Feature;
 use super::super::fleet::{FIRST, Stop, VOTERS_MIN};

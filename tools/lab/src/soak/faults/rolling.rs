@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use super::super::fleet::{FENCE_TTL, SEEDS};
 use super::{Fault, Scene, http};

@@ -1,6 +1,6 @@
 //! Makes single agents crash, pause or leave for a while.
 
-use bruit_terminal::failure::Failure;
+use bruit_agent::terminal::failure::Failure;
 
 use super::super::fleet::{FIRST, Stop};
 use super::{Fault, Scene};

@@ -18,8 +18,8 @@ use std::net::{IpAddr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
 use super::gate::Gate;
 use crate::protocol::event::Level;

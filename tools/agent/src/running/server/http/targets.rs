@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
 
+use crate::terminal::output;
 use bruit::net::Member;
 use bruit::wire::State;
-use bruit_terminal::output;
 use serde::Serialize;
 
 use super::response::Response;

@@ -10,8 +10,8 @@ mod windows;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use bruit_config::Origin;
-use bruit_terminal::failure::{Code, Failure};
+use crate::config::Origin;
+use crate::terminal::failure::{Code, Failure};
 
 use crate::protocol::event::Level;
 use crate::protocol::sockets::{self, Listener};

@@ -145,8 +145,8 @@ fn remove_the_dead(path: &Path) -> Result<(), Taken> {
 
 #[cfg(test)]
 mod tests {
-    use bruit_config::{LogFormat, Origin};
-    use bruit_terminal::failure::{Code, Failure};
+    use crate::config::{LogFormat, Origin};
+    use crate::terminal::failure::{Code, Failure};
 
     use super::super::Sockets;
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc;
 
-use bruit_terminal::failure::{Code, Failure};
+use crate::terminal::failure::{Code, Failure};
 
 use crate::running::inbox::{Message, Signal};
 

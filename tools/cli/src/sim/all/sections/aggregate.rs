@@ -1,7 +1,7 @@
 //! Fills the section of `docs/experiments.md` about averaging by gossip.
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::three_digits;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::three_digits;
 
 use crate::sim::aggregate::{MethodName, Results, Row, document, error_at_end, right_after, simulate};
 use crate::sim::all::section::Section;

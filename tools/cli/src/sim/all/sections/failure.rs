@@ -1,7 +1,7 @@
 //! Fills the sections of `docs/experiments.md` about crashes, and about living members that are declared dead.
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::three_digits;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::three_digits;
 
 use super::{grouped, millis, size};
 use crate::sim::all::section::Section;

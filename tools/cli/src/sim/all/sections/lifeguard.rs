@@ -2,9 +2,9 @@
 //! stop responding) now and then.
 
 use bruit::Span;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::{bytes, three_digits};
 use bruit_sim::experiment::lifeguard::{Blocks, Figures, Row, RowReport};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::{bytes, three_digits};
 
 use super::grouped;
 use crate::sim::all::section::Section;

@@ -1,10 +1,10 @@
 //! Fills the sections of `docs/experiments.md` about clusters in which many members join, leave or return.
 
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::three_digits;
+use bruit_agent::terminal::plot;
 use bruit_sim::experiment::Distribution;
 use bruit_sim::experiment::churn::Row;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::three_digits;
-use bruit_terminal::plot;
 
 use super::{mean_and_most, millis, size};
 use crate::sim::all::section::Section;

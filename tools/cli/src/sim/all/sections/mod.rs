@@ -13,8 +13,8 @@ mod steady;
 mod tradeoff;
 mod zones;
 
+use bruit_agent::terminal::failure::Failure;
 use bruit_sim::experiment::Distribution;
-use bruit_terminal::failure::Failure;
 
 use super::section::Section;
 use crate::sim::rows::{millis, size, time};

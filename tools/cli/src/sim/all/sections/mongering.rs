@@ -1,7 +1,7 @@
 //! Fills the section of `docs/experiments.md` about rumor mongering, where nodes stop forwarding a rumor after a while.
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::three_digits;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::three_digits;
 use libm::exp;
 
 use crate::sim::all::section::Section;

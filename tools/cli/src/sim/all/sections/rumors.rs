@@ -2,11 +2,11 @@
 //! In the other one, all nodes publish at once.
 
 use bruit::Class;
-use bruit_config::Setting;
+use bruit_agent::config::Setting;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::three_digits;
+use bruit_agent::terminal::plot;
 use bruit_sim::experiment::rumors::Row;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::three_digits;
-use bruit_terminal::plot;
 
 use super::{grouped, millis, size};
 use crate::sim::all::section::Section;

@@ -1,9 +1,9 @@
 //! Fills the section of `docs/experiments.md` about the spread of one update.
 
+use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output::three_digits;
 use bruit_sim::experiment::Engine;
 use bruit_sim::experiment::spread::Report;
-use bruit_terminal::failure::{Code, Failure};
-use bruit_terminal::output::three_digits;
 
 use crate::sim::all::section::Section;
 use crate::sim::common::engine_description;

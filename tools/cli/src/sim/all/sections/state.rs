@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::three_digits;
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::three_digits;
 
 use super::{grouped, millis, size};
 use crate::sim::all::section::Section;

@@ -1,9 +1,9 @@
 //! Fills the section of `docs/experiments.md` about a tradeoff: the sooner members declare a crashed member dead, the
 //! more often they also declare a living one dead.
 
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::three_digits;
 use bruit_sim::experiment::{detect as crash, false_death as lossy};
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::three_digits;
 
 use super::{millis, size};
 use crate::sim::all::section::Section;

@@ -1,8 +1,8 @@
 //! Fills the section of `docs/experiments.md` about clusters in several zones.
 
+use bruit_agent::terminal::failure::Failure;
+use bruit_agent::terminal::output::three_digits;
 use bruit_sim::experiment::Distribution;
-use bruit_terminal::failure::Failure;
-use bruit_terminal::output::three_digits;
 
 use super::size;
 use crate::sim::all::section::Section;

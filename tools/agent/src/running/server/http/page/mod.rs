@@ -1,8 +1,8 @@
 //! Serves the page for people, and the documents that only its script reads.
 
+use crate::terminal::output;
 use bruit::net::fresh_boot;
 use bruit::{NAME_MAX, Name};
-use bruit_terminal::output;
 
 use super::response::Response;
 use crate::protocol::hex::from_hex;

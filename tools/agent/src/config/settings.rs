@@ -1,0 +1,335 @@
+//! All settings of an agent, and the check whether a node can run with them.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::terminal::failure::{Code, Failure};
+use bruit::net::{Dscp, Loops, Options, Scheduling};
+use bruit::{Config, ConfigError, FastSuspicion, Limits, Params, Voters};
+
+use super::{
+    AgentProfile, DEFAULT_PORT, HttpAddr, KEYS, LogFormat, MinorityWrites, Setting as _, ZoneSettings, key_value,
+};
+
+/// The label of the cluster if the configuration has none.
+pub const DEFAULT_CLUSTER: &str = "default";
+/// An agent has room for this many rumors of 64 bytes in its store, and in its window of each origin.
+/// So a burst of that size survives if any agent, or any of its threads, is held up meanwhile.
+const BURST: u32 = 32_768;
+
+/// All settings of an agent. The comments on the fields are also the text of `docs/settings.md`.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The node's name, which is its identity. It must be unique in the cluster, and the same after each restart.
+    pub name: String,
+    /// The address and UDP port to listen on. The port is 4100 if none is given. In place of the default, the agent
+    /// binds `[::]:4100` if the host or the seeds have only IPv6.
+    pub bind: SocketAddr,
+    /// The address at which other members reach the node. Without it, the agent chooses an address, and corrects it
+    /// when the host's interfaces change or members see another one. Without a port, that of `bind` applies.
+    pub advertise: Option<SocketAddr>,
+    /// The seeds: nodes to join through, each as `HOST` or `HOST:PORT`. The port is 4100 if none is given. Names are
+    /// resolved again while the agent runs. Without seeds, the agent founds a cluster.
+    pub join: Vec<String>,
+    /// The cluster's label. Datagrams with another label are dropped. It keeps clusters apart, but is no secret and no
+    /// protection.
+    pub cluster: String,
+    /// A second label whose datagrams the agent accepts, while the cluster changes its label.
+    pub accept_cluster: Option<String>,
+    /// The zone of the node: a group of members that are close to each other, such as one site. Members exchange most
+    /// data within their zone. With a name of more than 64 bytes, the agent warns, and exchanges data as if it had no
+    /// zone.
+    pub zone: String,
+    /// Pairs of key and value that describe the node to all members, such as `role = "db"`. Name, zone and tags
+    /// together must fit into `limits.profile_bytes`.
+    pub tags: BTreeMap<String, String>,
+    /// The kind of network, which selects the defaults of the table `[protocol]`: `lan` for one site, `wan` for
+    /// several, and `local` for one host. `realtime` is `lan` with `fast_suspicion`.
+    pub profile: AgentProfile,
+    /// The path of the control socket, through which commands and programs reach the agent. Without it, the socket is
+    /// `bruit-NAME.sock` in `$XDG_RUNTIME_DIR` or in the temporary folder.
+    pub control: Option<PathBuf>,
+    /// The address at which the agent serves its page, its metrics and health checks. Without it, the agent serves no
+    /// HTTP.
+    pub http: Option<HttpAddr>,
+    /// Whether answers over HTTP may contain the values of attributes and of shared keys. There is no password, so
+    /// everybody who reaches `http` can then read them.
+    pub http_values: bool,
+    /// Whether only clients on this host, such as a forwarded port, get the page and the lists of members. Others then
+    /// get only the health checks and the metrics.
+    pub http_local_page: bool,
+    /// A shell command that the agent runs for each event (a change of the membership) and each notice (a condition
+    /// that an operator should know about). It runs one at a time, for 30 s at most. It reads the event as JSON from
+    /// its standard input, and `$1` is the name of the event.
+    pub on_event: Option<String>,
+    /// The format of the log: text on standard error, or JSON lines on standard output.
+    pub log_format: LogFormat,
+    /// The time limit for leaving the cluster.
+    pub leave_timeout: Duration,
+    /// The time between the announcement that the agent will leave and its departure. Others show it as `leaving`
+    /// meanwhile, and can stop using it while it still runs.
+    pub leave_delay: Duration,
+    /// Whether the agent leaves the cluster on SIGTERM and SIGINT. Otherwise it just stops, which others see as a
+    /// crash, so that a restart does not look like a departure.
+    pub leave_on_term: bool,
+    /// The time between the start of the agent and the first lookup of its seeds' names. Use it if the names come into
+    /// being with the agent, as on Kubernetes, since resolvers remember that a name does not exist.
+    pub join_delay: Duration,
+    /// Whether the agent ends with an error if it cannot join soon. Otherwise it tries for ever.
+    pub join_once: bool,
+    /// The number of voters, the members that count for a majority. With it, the agent can tell whether it sees more
+    /// than half of them. If members come and go, give the highest number that can run at the same time.
+    pub voters: Option<u32>,
+    /// The tag that makes a member a voter. Without it, all members are voters. It needs `voters`.
+    pub voter_tag: Option<String>,
+    /// Whether the agent accepts writes of shared keys while it sees only a minority of the voters. Accepted writes of
+    /// both sides are merged when the partition ends. `refuse` needs `voters`.
+    pub minority_writes: MinorityWrites,
+    /// Gives the node a fence, the proof that it belongs to the majority. The fence is valid while a majority of the
+    /// voters has answered the node less than this time ago. Set the same time at every voter. It needs `voters`.
+    pub fence_ttl: Option<Duration>,
+    /// The file with the keys that encrypt and authenticate datagrams. `bruit keygen` makes it, and only its owner may
+    /// be able to read it. The agent notices when the file changes. Without it, the agent takes the user's default key,
+    /// `bruit/cluster.key` in `$XDG_CONFIG_HOME` or else in `~/.config`. It makes that file if all its seeds are on
+    /// loopback. Other hosts need a copy.
+    pub key_file: Option<PathBuf>,
+    /// Whether the agent runs without any key. Anybody who can send UDP to it, also another user of its host, can then
+    /// join, read and write.
+    pub unsealed: bool,
+    /// Whether the agent also accepts datagrams without encryption, while other agents have no key yet.
+    pub accept_unsealed: bool,
+    /// Whether the agent sends its datagrams without encryption, while other agents have no key yet.
+    pub send_unsealed: bool,
+    /// The folder in which the agent keeps shared keys, durable attributes, tags and the addresses of members across
+    /// restarts. It is created if necessary. Without it, the folder is `bruit/LABEL/NAME` in `$STATE_DIRECTORY`, in
+    /// `$XDG_STATE_HOME`, or else in `~/.local/state`. An empty path means none.
+    pub data_dir: Option<PathBuf>,
+    /// Whether the agent does without a data folder. If all agents do, their restart loses every key.
+    pub in_memory: bool,
+    /// The number of event loops that work for the node; `auto` stands for one for each core. Further loops take over a
+    /// part of the rumors that others publish.
+    pub loops: Loops,
+    /// Whether each event loop gets a processor core of its own.
+    pub pin_loops: bool,
+    /// The most bytes of rumors that may wait for one subscriber of the control socket.
+    pub subscriber_buffer: usize,
+    /// Whether the node pings its two neighbours in the order of ids so often that a silent host is suspected within
+    /// tens of milliseconds. The time until a member is declared dead stays the same.
+    pub fast_suspicion: bool,
+    /// The time between two pings to a neighbour, with `fast_suspicion`. A neighbour is watched only if the round trip
+    /// to it is shorter.
+    pub fast_interval: Duration,
+    /// The silence after which a node with `fast_suspicion` asks helpers, and suspects its neighbour if they get no
+    /// answer either.
+    pub fast_silence: Duration,
+    /// The real-time priority (`SCHED_FIFO`) of the event loops, or 0 for none. It works only on Linux, and needs
+    /// `CAP_SYS_NICE` or a sufficient `RLIMIT_RTPRIO`.
+    pub realtime_priority: u32,
+    /// Whether the agent keeps the memory of its node in RAM, so that the event loops never wait for paging. It works
+    /// only on Linux, and needs `CAP_IPC_LOCK` or a sufficient `RLIMIT_MEMLOCK`.
+    pub lock_memory: bool,
+    /// The class of service (DSCP) with which the node marks its datagrams, or 0 for none. Switches and routers that
+    /// are set up for it send marked datagrams first.
+    pub dscp: Dscp,
+    /// The protocol's parameters.
+    pub protocol: Config,
+    /// The capacities of the node's tables and queues.
+    pub limits: Limits,
+    /// The options of the socket and the event loop. The address to listen on is in [`Settings::bind`] instead.
+    pub net: Options,
+    /// The links between zones.
+    pub zones: ZoneSettings,
+}
+
+impl Settings {
+    /// Returns the built-in settings with the parameters of a profile.
+    pub(crate) fn of(profile: impl Into<AgentProfile>) -> Self {
+        let (profile, fast) = (profile.into(), FastSuspicion::default());
+        Self {
+            name: gethostname::gethostname().to_string_lossy().into_owned(),
+            bind: SocketAddr::from(([0, 0, 0, 0], DEFAULT_PORT)),
+            advertise: None,
+            join: Vec::new(),
+            cluster: DEFAULT_CLUSTER.to_owned(),
+            accept_cluster: None,
+            zone: String::new(),
+            tags: BTreeMap::new(),
+            profile,
+            control: None,
+            http: None,
+            http_values: false,
+            http_local_page: false,
+            on_event: None,
+            log_format: LogFormat::Text,
+            leave_timeout: Duration::from_secs(3),
+            leave_delay: Duration::ZERO,
+            leave_on_term: true,
+            join_delay: Duration::ZERO,
+            join_once: false,
+            voters: None,
+            voter_tag: None,
+            minority_writes: MinorityWrites::Accept,
+            fence_ttl: None,
+            key_file: None,
+            unsealed: false,
+            accept_unsealed: false,
+            send_unsealed: false,
+            data_dir: None,
+            in_memory: false,
+            loops: Loops::ONE,
+            pin_loops: false,
+            subscriber_buffer: 8 << 20,
+            fast_suspicion: profile == AgentProfile::Realtime,
+            fast_interval: fast.interval,
+            fast_silence: fast.silence,
+            realtime_priority: 0,
+            lock_memory: false,
+            dscp: Dscp::default(),
+            protocol: Config::new(profile.base()),
+            limits: Limits { rumors: BURST, rumor_bytes: 64 * BURST, rumor_window: BURST, ..Limits::default() },
+            net: Options::default(),
+            zones: ZoneSettings::default(),
+        }
+    }
+
+    /// Returns the data folder. An empty path means none, so that a variable can overrule the file.
+    #[must_use]
+    pub fn data_dir(&self) -> Option<&Path> {
+        self.data_dir.as_deref().filter(|dir| !self.in_memory && !dir.as_os_str().is_empty())
+    }
+
+    /// Returns the number and the tag of the voters, the members that count for a majority. Returns `None` if the
+    /// settings declare no voters.
+    #[must_use]
+    pub fn voters(&self) -> Option<Voters> {
+        let voters = Voters::new(self.voters?)?;
+        let tag = self.voter_tag.as_deref().and_then(|tag| key_value(tag).ok());
+        Some(match tag {
+            Some((key, value)) => voters.with_tag(&key, &value),
+            None => voters,
+        })
+    }
+
+    /// Returns how the operating system is to treat the event loops.
+    #[must_use]
+    pub fn scheduling(&self) -> Scheduling {
+        let mut scheduling = Scheduling::default();
+        (scheduling.realtime_priority, scheduling.lock_memory) = (self.realtime_priority, self.lock_memory);
+        scheduling
+    }
+
+    /// Checks the parameters and limits, and returns them in the form that the library needs.
+    ///
+    /// # Errors
+    /// [`Code::Invalid`] if a value is out of range or contradicts another one.
+    pub fn params(&self) -> Result<Params, Failure> {
+        self.zones.links().map_err(|wrong| Failure::new(Code::Invalid, wrong))?;
+        self.checked_params().map_err(|error| invalid(&error))
+    }
+
+    /// Like [`Settings::params`], but returns the error of the library unchanged, and ignores the links between zones
+    /// if one of them is invalid.
+    pub(crate) fn checked_params(&self) -> Result<Params, ConfigError> {
+        let mut params = Params::new(&self.protocol, &self.limits)?;
+        if let Ok(links) = self.zones.links() {
+            params = params.with_zone_links(links)?;
+        }
+        if self.fast_suspicion {
+            let mut fast = FastSuspicion::default();
+            (fast.interval, fast.silence) = (self.fast_interval, self.fast_silence);
+            params = params.with_fast_suspicion(fast)?;
+        }
+        match (self.voters(), self.fence_ttl) {
+            (Some(voters), Some(ttl)) => params.with_fence(voters, ttl),
+            (Some(voters), None) => Ok(params.with_voters(voters)),
+            (None, _) => Ok(params),
+        }
+    }
+}
+
+/// Turns a configuration error of the library into a failure for the operator. Durations are shown with units.
+pub fn invalid(error: &ConfigError) -> Failure {
+    let failure = Failure::new(Code::Invalid, described(error).1);
+    if matches!(error, ConfigError::OutOfMemory { .. }) {
+        // `bruit config check` fails in the same way.
+        return failure;
+    }
+    failure.advise("`bruit config check` shows every value and where it comes from")
+}
+
+/// Returns the keys that an error of the library concerns, and the error's message.
+pub(crate) fn described(error: &ConfigError) -> (Vec<String>, String) {
+    // The library names the fields of its own structs. Turn these into the keys of the configuration.
+    let has_table = |field: &str| field.starts_with("limits.") || field.starts_with("zones.");
+    let key = |field: &str| match (field.strip_prefix("options."), has_table(field)) {
+        (Some(option), _) => format!("net.{option}"),
+        (None, true) => field.to_owned(),
+        (None, false) if KEYS.iter().any(|key| key.path == field) => field.to_owned(),
+        (None, false) => format!("protocol.{field}"),
+    };
+    let shown = |field: &str, value: u64| {
+        let path = key(field);
+        let is_time = KEYS.iter().any(|k| k.path == path && k.kind == Duration::KIND);
+        if is_time { Duration::from_nanos(value).show() } else { value.to_string() }
+    };
+    match error {
+        ConfigError::OutOfRange { field, got, min, max } => {
+            let [got, min, max] = [got, min, max].map(|n| shown(field, *n));
+            (vec![key(field)], format!("{} is {got}; it can be {min} to {max}", key(field)))
+        }
+        ConfigError::Contradiction { less, less_is, more, more_is } => {
+            // The lower value may be a multiple of a field, as in `3 * fast_interval`.
+            let (factor, less) = less.split_at(less.rfind(' ').map_or(0, |at| at + 1));
+            let (less_is, more_is) = (shown(less, *less_is), shown(more, *more_is));
+            let (less, more) = (key(less), key(more));
+            let what =
+                format!("{factor}{less} ({less_is}) is above {more} ({more_is}); lower the first or raise the second");
+            (vec![less, more], what)
+        }
+        ConfigError::NotAMultiple { field, got, of } => {
+            (vec![key(field)], format!("{} is {got}; it must be a multiple of {of}", key(field)))
+        }
+        ConfigError::UnusableAddress(_) => (vec!["advertise".to_owned(), "bind".to_owned()], error.to_string()),
+        ConfigError::ProfileTooLong { .. } => (vec!["tags".to_owned()], error.to_string()),
+        ConfigError::BadText(_) => (Vec::new(), error.to_string()),
+        ConfigError::NoKey => (vec!["key_file".to_owned()], error.to_string()),
+        ConfigError::OutOfMemory { .. } => (Vec::new(), error.to_string().replace("options.", "net.")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bruit::Profile;
+
+    use super::*;
+
+    #[test]
+    fn only_durations_are_shown_with_units() {
+        for key in KEYS {
+            let field = match key.path.split_once('.') {
+                Some(("protocol", field)) => field.to_owned(),
+                Some(("net", option)) => format!("options.{option}"),
+                Some(("limits", _)) => key.path.to_owned(),
+                Some(_) | None => continue,
+            };
+            let field: &'static str = field.leak();
+            let said = ConfigError::OutOfRange { field, got: 0, min: 1_000, max: 1_500_000_000 }.to_string();
+            let values = if key.kind == Duration::KIND { ["0s", "1us", "1500ms"] } else { ["0", "1000", "1500000000"] };
+            let [got, min, max] = values;
+            assert_eq!(said, format!("{field} is {got}; it can be {min} to {max}"));
+        }
+    }
+
+    #[test]
+    fn contradictions_show_readable_durations() {
+        let mut settings = Settings::of(Profile::Lan);
+        settings.protocol.ack_ceiling = Duration::from_secs(2);
+        let failure = settings.params().expect_err("a probe that outlasts its interval");
+        assert_eq!(
+            failure.cause,
+            "protocol.ack_ceiling (2s) is above protocol.probe_interval (1s); lower the first or raise the second"
+        );
+    }
+}
