@@ -160,7 +160,7 @@ impl Node {
             fences.check_invariants(members);
         }
         self.questions.check_invariants();
-        self.states.store.check_aside(|slot| self.states.estimates.has_lapsed(slot));
+        self.states.store.check_exclusions(|slot| self.states.estimates.seems_expired(slot));
         cx.check_timers();
         if cx.phase() == crate::Phase::Left {
             assert_eq!(cx.next_due(), None, "a node that has left does nothing any more");

@@ -195,12 +195,12 @@ impl<'a> ChoreSteps<'a> {
             // first one still spreads.
             let is_command =
                 self.states.store.key(slot) == RESET_KEY || Announcement::read(self.states.store.key(slot)).is_some();
-            let is_spent = is_command && entry.born.age(now) >= self.members.settle_time();
-            if is_spent || !self.states.write_again(self.cx, self.members, slot) {
+            let is_old_command = is_command && entry.born.age(now) >= self.members.settle_time();
+            if is_old_command || !self.states.write_again(self.cx, self.members, slot) {
                 // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
                 // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
                 // values.
-                if !entry.is_tombstone() && !is_spent {
+                if !entry.is_tombstone() && !is_old_command {
                     self.cx.counters.state_refused += 1;
                     self.states.report_change(self.cx, slot, true);
                 }

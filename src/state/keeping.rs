@@ -138,8 +138,8 @@ impl Keeping {
         let Some(mut asking) = self.asking.or_else(|| self.begin_asking(cx, members, own)) else {
             return self.note_kept(cx, self.requested, Span::ZERO);
         };
-        if let Some(Stamp { owner, life, version }) = asking.lacking.take() {
-            let want = StateWant { owner, life, after: version };
+        if let Some(Stamp { owner, life: generation, version }) = asking.lacking.take() {
+            let want = StateWant { owner, life: generation, after: version };
             let _is_fetched_otherwise = cx.try_push(members.table.outgoing(slot, Message::OwnWrites { want }));
         }
         if let Some(question) = self.survey.question() {

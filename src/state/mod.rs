@@ -334,11 +334,11 @@ impl Reader<'_> {
         held.unwrap_or_else(|| self.installed.folded_version(self.store, LogId { owner, generation }))
     }
 
-    /// Returns the number of entries in the store that have not lapsed and are not overwritten, without the headers of logs.
+    /// Returns the number of entries in the store that neither seem expired nor are overwritten, without the headers of logs.
     pub(crate) fn live_len(self) -> u32 {
         self.store
             .held_slots()
-            .filter(|slot| !self.estimates.has_lapsed(*slot) && self.store.key(*slot) != HEADER_KEY)
+            .filter(|slot| !self.estimates.seems_expired(*slot) && self.store.key(*slot) != HEADER_KEY)
             .filter(|slot| self.held_at(*slot).is_none_or(|held| !self.is_superseded(&held)))
             .count() as u32
     }

@@ -297,7 +297,7 @@ fn a_read_skips_the_writers_that_a_fold_has_replaced() {
 }
 
 #[test]
-fn a_read_skips_the_values_that_have_lapsed() {
+fn a_read_skips_the_values_that_seem_expired() {
     let mut meter = Entries;
     let mut network = Network::new(&mut meter, 2, &Config::default(), &Limits::default());
     for nth in 0..200 {

@@ -63,7 +63,7 @@ fn roots(world: &Cluster, hosts: &[HostId]) -> Vec<u64> {
 }
 
 #[test]
-fn a_dormant_log_is_told_from_one_sixteen_generations_later() {
+fn an_old_log_is_told_from_one_sixteen_generations_later() {
     for mode in Mode::ALL {
         let (mut world, hosts) = with_modes(1, 3, &[mode], Profile::Lan);
         let (owner, away) = (hosts[0], hosts[2]);

@@ -92,7 +92,11 @@ fn a_wrong_clock_harms_nobody_after_a_long_time_alone() {
         if restarts_again {
             leases.crash(2);
             leases.boot(2, -TWO_HOURS_S);
-            assert_eq!(leases.shows(2), (false, false), "what has lapsed is not shown again, even for a moment");
+            assert_eq!(
+                leases.shows(2),
+                (false, false),
+                "a key that seems expired is not shown again, even for a moment"
+            );
             leases.world.run_for(Span::secs(20));
         }
         assert_eq!(leases.shows(2), (false, false));

@@ -35,9 +35,9 @@ enum Stage {
     Report,
     /// Finds out whether the new checkpoint contains the former one.
     Compare(Ancestry),
-    /// Reports the writes that are lost, and dooms the logs and entries that the checkpoint replaces.
-    Doom(Tour, LogPlan),
-    /// Removes all that is doomed.
+    /// Reports the writes that are lost, and marks the logs and entries that the checkpoint replaces.
+    Mark(Tour, LogPlan),
+    /// Removes all that is compacted.
     Sweep,
     /// Rechecks the entries of shared keys from this slot on.
     Review(EntrySlot),
@@ -119,18 +119,18 @@ impl States {
                     };
                     install.is_rival = !is_contained;
                 }
-                Stage::Doom(Tour::default(), LogPlan::default())
+                Stage::Mark(Tour::default(), LogPlan::default())
             }
-            Stage::Doom(mut tour, mut plan) => {
-                if self.doom_replaced(cx, install, (&mut tour, &mut plan), budget).is_none() {
-                    return Some(Stage::Doom(tour, plan));
+            Stage::Mark(mut tour, mut plan) => {
+                if self.mark_replaced(cx, install, (&mut tour, &mut plan), budget).is_none() {
+                    return Some(Stage::Mark(tour, plan));
                 }
                 self.switch_to(cx, install);
                 Stage::Sweep
             }
             Stage::Sweep => {
                 self.sweep_logs(cx, budget);
-                while let Some(slot) = self.store.first_doomed_from(EntrySlot::FIRST).filter(|_| budget.take(0)) {
+                while let Some(slot) = self.store.first_compacted_from(EntrySlot::FIRST).filter(|_| budget.take(0)) {
                     budget.spend_on(&self.store, slot);
                     if !install.is_expected {
                         self.report_change(cx, slot, true);
@@ -140,17 +140,17 @@ impl States {
                 if budget.left() == 0 {
                     return Some(install.stage);
                 }
-                self.store.end_doom();
+                self.store.end_compaction();
                 Stage::Review(EntrySlot::FIRST)
             }
             Stage::Review(from) => Stage::Review(self.review_entries(cx, members, install, from, budget)?),
         })
     }
 
-    /// Reports the writes that the checkpoint replaces without containing them, and dooms all that it replaces. That
+    /// Reports the writes that the checkpoint replaces without containing them, and marks all that it replaces. That
     /// includes the counters, maxima and minima that it has merged from logs under members' names. Also drops the writes
     /// that merged entries had overwritten. Returns `Some` after the last log.
-    fn doom_replaced(
+    fn mark_replaced(
         &mut self,
         cx: &mut Context,
         install: &Install,
@@ -188,12 +188,12 @@ impl States {
                     }
                     if is_replaced {
                         self.store.log_mut(log).is_writable = false;
-                        self.store.doom_log(log);
+                        self.store.mark_log_compacted(log);
                     }
                 }
                 Stop::Entry(slot) if plan.may_cancel => cancel_total(self, &install.new, slot, budget),
                 Stop::Entry(slot) if self.store.get(slot).is_shared() => {
-                    let (has_moved, stamp) = (self.store.note_doom(slot), self.store.stamp_of(slot));
+                    let (has_moved, stamp) = (self.store.exclude_if_compacted(slot), self.store.stamp_of(slot));
                     let is_dropped = plan.lost_after.is_some_and(|after| stamp.version > after);
                     if has_moved {
                         budget.spend_on(&self.store, slot);
@@ -227,7 +227,7 @@ impl States {
                         folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, is_lost);
                     }
                     if is_folded {
-                        self.store.set_doomed(slot, is_named);
+                        self.store.set_compacted(slot, is_named);
                     }
                     // The switch may hide this entry. Its targets then count again.
                     self.store.release_targets(slot);
@@ -238,7 +238,7 @@ impl States {
         }
     }
 
-    /// Makes the checkpoint count in place of all that is doomed.
+    /// Makes the checkpoint count in place of all that is compacted.
     fn switch_to(&mut self, cx: &mut Context, install: &mut Install) {
         let (new, former) = (install.new, self.installed.id());
         let has_dropped_early = core::mem::take(&mut self.garbage.has_dropped_early);
@@ -252,7 +252,7 @@ impl States {
         self.folds.dropped.report_dropped_totals(cx, was_cut_off && !has_same_input);
         self.installed.set(new);
         self.store.note_installed(new.log);
-        self.store.hide_doomed();
+        self.store.hide_compacted();
         self.folds.on_installed();
         self.peer_check.restart(&self.store, cx.me.id);
     }

@@ -31,11 +31,11 @@ impl Scrub {
 }
 
 impl Reader<'_> {
-    /// Returns the time at which an entry lapses or is removed, but no time in the past.
+    /// Returns the time at which an entry begins to seem expired or is removed, but no time in the past.
     pub(crate) fn ends_at(self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Instant> {
         let lifetime = lifetime(self.store, cx, slot, entry)?;
         let end = match self.estimates.certain_end(slot, lifetime) {
-            Some(certain) if self.estimates.has_lapsed(slot) => certain,
+            Some(certain) if self.estimates.seems_expired(slot) => certain,
             Some(_) | None => entry.born.at_age(lifetime),
         };
         Some(end.max(cx.now()))
@@ -81,17 +81,17 @@ impl States {
     }
 
     /// Hides an entry whose estimated age has reached its end.
-    fn lapse(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
+    fn hide_as_expired(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
         if !self.store.get(slot).is_tombstone() {
             self.emit_changed(cx, slot, true);
         }
-        self.estimates.set_lapsed(&mut self.store, slot, true);
+        self.estimates.set_seems_expired(&mut self.store, slot, true);
         self.store.mark_changed(slot);
         self.settle_or_schedule(cx, members, slot);
     }
 
     /// Handles the entries whose deadline has come: settles, removes or checks them, and releases
-    /// [ghosts](EntryStage::Superseded).
+    /// [stubs](EntryStage::Superseded).
     pub(crate) fn handle_deadlines(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         let now = cx.now();
         while let Some(slot) = (budget.left() > 0).then(|| self.deadlines.pop_due(now)).flatten() {
@@ -103,7 +103,7 @@ impl States {
             }
             match entry.stage() {
                 EntryStage::Superseded => {
-                    self.store.release_ghost(slot);
+                    self.store.release_stub(slot);
                     self.release_if_ended(entry.log());
                 }
                 EntryStage::Settling | EntryStage::Settled if self.store.is_garbage(slot) => {}
@@ -118,7 +118,7 @@ impl States {
                         continue;
                     }
                     if self.reader().may_have_time_left(cx, slot, &entry) {
-                        self.lapse(cx, members, slot);
+                        self.hide_as_expired(cx, members, slot);
                     } else {
                         self.end_entry(cx, slot, &entry);
                     }

@@ -17,7 +17,7 @@ const SEARCHED_LOGS: usize = 64;
 /// The maximum number of empty logs that are released for one new log.
 const RELEASED_AT_ONCE: usize = 2;
 
-/// A search for room gives up after this many hidden logs that have only ghosts.
+/// A search for room gives up after this many hidden logs that have only stubs.
 const LOGS_TRIED: u32 = 64;
 
 impl States {
@@ -96,7 +96,7 @@ impl States {
         let mut longest = None;
         sample_logs(&self.store, &mut self.next_released, SEARCHED_LOGS, |log| {
             let record = self.store.log(log);
-            if record.is_empty() && record.ghosts == 0 && may_go(record) && !self.installed.is(record.id()) {
+            if record.is_empty() && record.stubs == 0 && may_go(record) && !self.installed.is(record.id()) {
                 longest = longest.into_iter().chain([(record.owner_down_since, log)]).min();
             }
         });
@@ -109,7 +109,7 @@ impl States {
     pub(crate) fn release_if_ended(&mut self, log: LogSlot) {
         let record = self.store.log(log);
         let has_ended = record.is_ephemeral() && !record.owner_is_up && !self.chores.has(log, Chore::Renew);
-        if has_ended && record.is_empty() && record.ghosts == 0 {
+        if has_ended && record.is_empty() && record.stubs == 0 {
             self.release_log(log);
         }
     }
@@ -203,7 +203,7 @@ pub(crate) struct Garbage {
     /// Whether a page has removed an entry of a shared key from a log under a member's name. Its sender may have merged
     /// that entry, so the next checkpoint can change a value even if it is expected.
     pub has_dropped_early: bool,
-    next_ghost: EntrySlot,
+    next_stub: EntrySlot,
     /// The log at which the next search for room begins.
     next_log: LogSlot,
 }
@@ -214,7 +214,7 @@ impl Garbage {
             unreported: Marks::new(logs),
             changed_checkpoint: None,
             has_dropped_early: false,
-            next_ghost: EntrySlot::FIRST,
+            next_stub: EntrySlot::FIRST,
             next_log: LogSlot::FIRST,
         }
     }
@@ -269,8 +269,8 @@ impl Garbage {
         logs.nth(LOGS_TRIED as usize).is_some()
     }
 
-    /// Removes an entry of a hidden log, or else looks for one of its ghosts, or else releases it. Returns whether that
-    /// has freed room, which a ghost does not take.
+    /// Removes an entry of a hidden log, or else looks for one of its stubs, or else releases it. Returns whether that
+    /// has freed room, which a stub does not take.
     fn sweep_log(states: &mut States, cx: &mut Context, log: LogSlot, budget: &mut Budget) -> bool {
         // The header goes last, since it names the writer of the other entries.
         if let Some(slot) = states.store.last_up_to(log, u64::MAX) {
@@ -283,14 +283,14 @@ impl Garbage {
                 states.report_change(cx, slot, true);
             }
             states.drop_entry(cx.now(), slot);
-        } else if let Some(ghost) =
-            states.store.next_ghost(states.garbage.next_ghost).filter(|_| states.store.log(log).ghosts > 0)
+        } else if let Some(stub) =
+            states.store.next_stub(states.garbage.next_stub).filter(|_| states.store.log(log).stubs > 0)
         {
-            states.garbage.next_ghost = ghost.next();
-            if states.store.is_garbage(ghost) {
+            states.garbage.next_stub = stub.next();
+            if states.store.is_garbage(stub) {
                 budget.spend(Budget::SEARCH);
-                states.deadlines.cancel(ghost);
-                states.store.release_ghost(ghost);
+                states.deadlines.cancel(stub);
+                states.store.release_stub(stub);
             }
             return false;
         } else {

@@ -1,7 +1,7 @@
 //! Tracks the entries whose age is only an *estimate*, because it includes a downtime that a wall clock has measured.
 //!
 //! An entry that ends at a member is soon removed at all others, because that member's pages omit it. A wrong clock must
-//! not cause this. So an entry whose estimated age reaches its end only *lapses*: the program does not see it, but the
+//! not cause this. So an entry whose estimated age reaches its end only *seems expired*: the program does not see it, but the
 //! store keeps and sends it. Meanwhile the node asks members for their ages, in *rounds*:
 //!
 //! - A *witness* is a process that has run since before the restart. Its ages are true, and replace the estimates.
@@ -20,7 +20,7 @@ use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::spread::receive_pages::is_expired;
-use crate::state::store::{Aside, Born, Budget, LogId, Stamp, Stop, Store, Tour};
+use crate::state::store::{Born, Budget, Exclusion, LogId, Stamp, Stop, Store, Tour};
 use crate::types::{BootId, Instant, NodeId, Rng, Span};
 use crate::wire::WholePage;
 
@@ -40,8 +40,8 @@ const STEP_PAUSE: Span = Span::millis(1);
 #[derive(Debug)]
 pub(crate) struct Estimates {
     estimated: SlotSet<EntrySlot>,
-    lapsed: SlotSet<EntrySlot>,
-    /// The slot from which on lapsed entries wait for their removal, because the doubt has ended.
+    seeming_expired: SlotSet<EntrySlot>,
+    /// The slot from which on the entries that seem expired wait for their removal, because the doubt has ended.
     accepted_from: Option<EntrySlot>,
     doubt: Option<Doubt>,
 }
@@ -90,7 +90,12 @@ impl Estimates {
             next_round_at: now,
             round: None,
         };
-        Self { estimated: SlotSet::new(slots), lapsed: SlotSet::new(slots), accepted_from: None, doubt: Some(doubt) }
+        Self {
+            estimated: SlotSet::new(slots),
+            seeming_expired: SlotSet::new(slots),
+            accepted_from: None,
+            doubt: Some(doubt),
+        }
     }
 
     pub const fn memory_bytes(slots: usize) -> usize {
@@ -154,8 +159,8 @@ impl Estimates {
     }
 
     /// Whether an entry has reached its end by an estimate, and is hidden.
-    pub fn has_lapsed(&self, slot: EntrySlot) -> bool {
-        self.lapsed.contains(slot)
+    pub fn seems_expired(&self, slot: EntrySlot) -> bool {
+        self.seeming_expired.contains(slot)
     }
 
     /// Returns the time at which an estimated entry with this lifetime has ended, whatever its true age.
@@ -172,19 +177,19 @@ impl Estimates {
         }
     }
 
-    pub fn set_lapsed(&mut self, store: &mut Store, slot: EntrySlot, has_lapsed: bool) {
-        if has_lapsed {
-            self.lapsed.insert(slot)
+    pub fn set_seems_expired(&mut self, store: &mut Store, slot: EntrySlot, seems_expired: bool) {
+        if seems_expired {
+            self.seeming_expired.insert(slot)
         } else {
-            self.lapsed.remove(slot)
+            self.seeming_expired.remove(slot)
         }
-        store.set_aside(slot, Aside::Lapsed, has_lapsed);
+        store.set_excluded(slot, Exclusion::SeemsExpired, seems_expired);
     }
 
     /// Clears the marks of a slot, because it gets another entry.
     pub fn forget(&mut self, slot: EntrySlot) {
         self.estimated.remove(slot);
-        self.lapsed.remove(slot);
+        self.seeming_expired.remove(slot);
     }
 
     /// Notes a process that was up when the snapshot was written.
@@ -298,16 +303,16 @@ impl Estimates {
         (doubt.rounds_left, doubt.next_round_at) = (doubt.rounds_left.saturating_sub(is_answered.into()), next_at);
     }
 
-    /// Takes all estimates for true. Lapsed entries stay hidden until they are removed.
+    /// Takes all estimates for true. The entries that seem expired stay hidden until they are removed.
     fn end_doubt(&mut self) {
         self.doubt = None;
         self.estimated.clear();
         self.accepted_from = Some(EntrySlot::FIRST);
     }
 
-    /// Returns the next lapsed entry to remove after the end of the doubt. Returns `None` if the budget is spent.
+    /// Returns the next entry that seems expired, to remove it after the end of the doubt. Returns `None` if the budget is spent.
     pub fn next_accepted(&mut self, budget: &mut Budget) -> Option<EntrySlot> {
-        let slot = self.lapsed.first_from(self.accepted_from.filter(|_| budget.take(Budget::SEARCH))?);
+        let slot = self.seeming_expired.first_from(self.accepted_from.filter(|_| budget.take(Budget::SEARCH))?);
         self.accepted_from = slot.map(EntrySlot::next);
         slot
     }
@@ -412,13 +417,13 @@ impl States {
         self.note_root_change(now, root);
     }
 
-    /// Changes the age of an entry. A lapsed entry is shown again if it has time left.
+    /// Changes the age of an entry. An entry that seems expired is shown again if it has time left.
     fn set_age(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot, age: Span) {
         self.store.set_born(slot, Born::ago(cx.now(), age));
         self.store.track_age(slot);
         self.store.mark_changed(slot);
-        if self.estimates.has_lapsed(slot) && !is_expired(cx, &self.store.draft(slot), age) {
-            self.estimates.set_lapsed(&mut self.store, slot, false);
+        if self.estimates.seems_expired(slot) && !is_expired(cx, &self.store.draft(slot), age) {
+            self.estimates.set_seems_expired(&mut self.store, slot, false);
             if !self.store.get(slot).is_tombstone() {
                 self.emit_changed(cx, slot, false);
                 self.reader().emit_conflict(cx, slot);

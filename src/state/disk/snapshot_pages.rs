@@ -161,8 +161,8 @@ impl Copier<'_> {
             }
             if entry.draft.nature.durable {
                 // Cap the age below the time to live. An overdue entry must be restored, because its expiry also drops
-                // the writes that it has overwritten. A lapsed entry has done so, and must not be shown again.
-                if !self.estimates.has_lapsed(slot) {
+                // the writes that it has overwritten. An entry that seems expired has done so, and must not be shown again.
+                if !self.estimates.seems_expired(slot) {
                     entry.age_ms = entry.age_ms.map(|age| age.min(entry.draft.ttl_ms.wrapping_sub(1)));
                 }
                 out.extend_from_slice(&entry.page_front(&StateHead { base: before, ..head })[HEAD..]);
@@ -210,16 +210,16 @@ impl States {
             return Err(PageFault::TooLong);
         }
         let sender = Sender { addr: members.table.addr(LOCAL_SLOT), id: cx.me.id, boot: cx.me.boot, slot: None };
-        let StateHead { owner, life, .. } = page.head();
+        let StateHead { owner, life: generation, .. } = page.head();
         let result = self.on_state_page(cx, members, sender, page);
-        if let Some(log) = self.store.find_log(owner, life).filter(|log| self.store.log(*log).is_ephemeral()) {
+        if let Some(log) = self.store.find_log(owner, generation).filter(|log| self.store.log(*log).is_ephemeral()) {
             self.store.log_mut(log).is_old = true;
         }
         self.continue_visible_jobs(cx, members, &mut Budget::new(u32::MAX));
         match result {
             PageResult::Done => Ok(()),
             PageResult::Damaged => Err(PageFault::Damaged),
-            PageResult::NoRoom if self.store.is_full() || self.store.find_log(owner, life).is_none() => {
+            PageResult::NoRoom if self.store.is_full() || self.store.find_log(owner, generation).is_none() => {
                 Err(PageFault::NoSlot)
             }
             PageResult::NoRoom => Err(PageFault::NoBytes),
@@ -239,7 +239,7 @@ impl States {
         let write =
             Stamp { owner: NodeId::from_u64(raw.owner.get()), life: raw.generation.get(), version: raw.version.get() };
         if write.version == 0 {
-            let is_empty = |log: &LogSlot| self.store.log(*log).is_empty() && self.store.log(*log).ghosts == 0;
+            let is_empty = |log: &LogSlot| self.store.log(*log).is_empty() && self.store.log(*log).stubs == 0;
             if let Some(log) = self.store.find_log(write.owner, write.life).filter(is_empty) {
                 self.release_log(log);
             }

@@ -184,8 +184,8 @@ impl PeerCheck {
             check.listed_below = 0;
         }
         Some(match check.step {
-            Step::Log { last: Stamp { owner, life, version }, .. } if theirs.complete < version => {
-                Finding::Lacks(StateWant { owner, life, after: theirs.complete })
+            Step::Log { last: Stamp { owner, life: generation, version }, .. } if theirs.complete < version => {
+                Finding::Lacks(StateWant { owner, life: generation, after: theirs.complete })
             }
             Step::Log { log, .. } => {
                 (check.step, check.nonce) = (step_from(store, me, log.next()), check.nonce.wrapping_add(1));

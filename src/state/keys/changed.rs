@@ -49,7 +49,7 @@ impl<'a> Reader<'a> {
             return SlotContent::Contribution(key);
         }
         let is_reserved = key.starts_with(&[0]) && key != MARKER_KEY && key != COMMIT_KEY;
-        if log.id().kind() != LogKind::Named || is_reserved || self.estimates.has_lapsed(slot) {
+        if log.id().kind() != LogKind::Named || is_reserved || self.estimates.seems_expired(slot) {
             return SlotContent::Vacant;
         }
         let properties = AttributeEntry {

@@ -41,13 +41,13 @@ debug_with_excerpt! { StateView<'_>, "StateView" { owner, life, version, class, 
 
 impl<'a> Reader<'a> {
     /// Whether an entry is visible to the program. Reserved keys, incomplete checkpoints, and entries that are hidden,
-    /// [held back](crate::state::store::Store::is_held_back) or have [lapsed](crate::state::disk::estimates) are not.
+    /// [held back](crate::state::store::Store::is_held_back) or [seem expired](crate::state::disk::estimates) are not.
     fn is_shown(self, slot: EntrySlot) -> bool {
         (!self.store.key(slot).starts_with(&[0]) || self.store.durable_key(slot).is_some())
             && !self.installed.hides(self.store.stamp_of(slot).log(), slot)
             && !self.store.is_entry_hidden(slot)
             && !self.store.is_held_back(slot)
-            && !self.estimates.has_lapsed(slot)
+            && !self.estimates.seems_expired(slot)
     }
 
     /// Returns the public view of the entry in a slot. Returns `None` for a tombstone, a hidden entry, or an

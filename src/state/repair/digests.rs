@@ -320,7 +320,7 @@ impl OwnLogs<'_> {
             Ordering::Equal => store.last_up_to(log, record.complete).is_some_and(is_young),
             // A young entry may have replaced a settled one that the peer lacks.
             Ordering::Less => store.first_after(log, theirs.complete).is_some_and(|slot| {
-                is_young(slot) && (record.ghosts == 0 || store.get(slot).version() == theirs.complete + 1)
+                is_young(slot) && (record.stubs == 0 || store.get(slot).version() == theirs.complete + 1)
             }),
         }
     }
@@ -349,10 +349,10 @@ impl OwnLogs<'_> {
 }
 
 /// Returns the logs that match the shortened owner and generation of a digest, the latest first.
-pub(super) fn logs_alike(store: &Store, owner: NodeId, life: u8) -> impl Iterator<Item = LogSlot> + '_ {
+pub(super) fn logs_alike(store: &Store, owner: NodeId, generation_bits: u8) -> impl Iterator<Item = LogSlot> + '_ {
     let (first, last) = LogDigest::alike(owner);
     let latest = store.logs_back_from(LogId { owner: last, generation: u32::MAX }, first).take(LISTED_MAX);
-    latest.filter(move |log| LogDigest::life_of(store.log(*log).generation) == life)
+    latest.filter(move |log| LogDigest::life_of(store.log(*log).generation) == generation_bits)
 }
 
 /// Writes a listing of the logs in the [buckets](crate::state) `differing`, from the first owner id in `head` on. If

@@ -216,9 +216,9 @@ impl Serving {
             Some(transfer) if transfer.nonce.is_none() && transfer.is_open() => transfer.clone(),
             Some(_) | None => Transfer::new(now, sender, slot, (None, 0)),
         };
-        for StateWant { owner, life, after } in wants.iter().map(RawStateWant::get) {
-            if !transfer.ranges.iter().any(|range| (range.owner, range.life) == (owner, life)) {
-                transfer.add_range(store, StateRange { owner, life, after, upto: RawSequence::MAX });
+        for StateWant { owner, life: generation, after } in wants.iter().map(RawStateWant::get) {
+            if !transfer.ranges.iter().any(|range| (range.owner, range.life) == (owner, generation)) {
+                transfer.add_range(store, StateRange { owner, life: generation, after, upto: RawSequence::MAX });
                 transfer.datagrams_left = WANTS_WINDOW;
             }
         }
@@ -403,8 +403,8 @@ impl States {
 
     /// Writes as much of a requested range as fits. Returns `None` if the range has to begin the next datagram.
     fn write_range(&mut self, cx: &mut Context, writer: &mut Writer<'_>, (index, at): (usize, Cursor)) -> Option<Sent> {
-        let StateRange { owner, life, after, upto } = at.range;
-        let Some(log) = self.store.find_log(owner, life) else { return Some(Sent::All) };
+        let StateRange { owner, life: generation, after, upto } = at.range;
+        let Some(log) = self.store.find_log(owner, generation) else { return Some(Sent::All) };
         let upto = upto.min(self.store.log(log).complete);
         if upto <= after {
             return Some(Sent::All);

@@ -162,7 +162,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether an entry of a set has no effect but that of its removals, and its writer cannot clean it.
-    fn is_spent(self, cx: &Context, members: &Members, held: Held<'a>) -> bool {
+    fn has_only_removals(self, cx: &Context, members: &Members, held: Held<'a>) -> bool {
         self.writer_slot(&members.table, self.store.get(held.slot).log()).is_none()
             && self.is_at_all_members(cx, held.slot)
             && !held.named_stamps().any(|stamp| self.is_unseen(&stamp) || self.holds_write(held.key, &stamp))
@@ -170,12 +170,12 @@ impl<'a> Reader<'a> {
             && self.has_other_keeper(&held)
     }
 
-    /// Returns a spent entry of a set, if its removals are not needed. Entries may remove each other's elements, so an old
+    /// Returns an entry of a set that has only removals, if these are not needed. Entries may remove each other's elements, so an old
     /// one takes a few others along.
-    fn spent_group(self, cx: &Context, members: &Members, first: Held<'a>) -> Option<ArrayVec<EntrySlot, FEW>> {
+    fn removable_group(self, cx: &Context, members: &Members, first: Held<'a>) -> Option<ArrayVec<EntrySlot, FEW>> {
         let (mut group, mut next) = (ArrayVec::from_iter([first.slot]), 0);
         while let Some(slot) = group.get(next) {
-            let held = self.held_at(*slot).filter(|held| self.is_spent(cx, members, *held))?;
+            let held = self.held_at(*slot).filter(|held| self.has_only_removals(cx, members, *held))?;
             let age = self.store.get(held.slot).born.age(cx.now());
             let is_needed = |dot: &Dot| {
                 self.needs_removal(cx, members, (held.key, *dot), age) && !self.is_repeated(cx, &held, *dot)
@@ -391,7 +391,7 @@ impl Cleaner<'_> {
         written.is_ok()
     }
 
-    /// Drops another process's entry of a set if it was unset or is spent, and its writer is not up.
+    /// Drops another process's entry of a set if it was unset or has only needless removals, and its writer is not up.
     fn check_foreign_set(&mut self, slot: EntrySlot, budget: &mut Budget) -> Outcome {
         let keys = self.states.reader();
         let Some(held) = keys.held_at(slot) else { return Outcome::Stays };
@@ -415,7 +415,7 @@ impl Cleaner<'_> {
                 keys.is_obsolete(self.cx, &held) && !keys.needs_removals_after_unset(self.cx, self.members, &held);
             may_go.then(|| ArrayVec::from_iter([slot]))
         } else {
-            keys.spent_group(self.cx, self.members, held)
+            keys.removable_group(self.cx, self.members, held)
         };
         let Some(group) = group else { return Outcome::Waits };
         if is_unset && !Descent::drop_targets_within(self.states, self.cx, &group, None, budget) {

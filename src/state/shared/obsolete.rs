@@ -48,7 +48,7 @@ impl<'a> Reader<'a> {
     ) -> Option<EntrySlot> {
         let all = || namers.iter().filter(|slot| !self.store.is_idle(**slot)).filter_map(|slot| self.held_at(*slot));
         all().find(|held| held.has_stamps())?;
-        let stays = |by: &Held<'_>| !namers.contains(&by.slot) && !self.store.is_doomed(by.slot);
+        let stays = |by: &Held<'_>| !namers.contains(&by.slot) && !self.store.is_compacted(by.slot);
         let loses_last_mention = |held: &Held<'_>| {
             !successor.is_some_and(|new| new.supersedes(&held.stamp)) && !self.superseders_of(held).any(|by| stays(&by))
         };
@@ -106,9 +106,9 @@ impl<'a> Reader<'a> {
     fn replaced_by_expired(self, expired: EntrySlot, budget: &mut Budget) -> Option<EntrySlot> {
         let by = self.held_at(expired)?;
         // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
-        // The same goes for a write that was made after the entry had lapsed.
+        // The same goes for a write that was made while the entry seemed expired.
         let wins_by_time =
-            by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.has_lapsed(expired);
+            by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.seems_expired(expired);
         let may_go = |_, shape: Shape| wins_by_time && (shape.has_value() || !shape.is_in_totals());
         let earlier = self.earlier_than(by, may_go).inspect(|_| budget.spend(1));
         self.targets_of(by).chain(earlier).find(|held| !goes_alone(held)).map(|held| held.slot)

@@ -15,7 +15,7 @@ use crate::state::Reader;
 use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::{Room, value_len_max};
-use crate::state::store::{Aside, LogId, LogKind, Shape, Stamp};
+use crate::state::store::{Exclusion, LogId, LogKind, Shape, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::Nature;
 
@@ -125,9 +125,10 @@ impl Reader<'_> {
         } else {
             // Nobody but its writer drops such a write from a named log, and its time may be far ahead.
             result.is_whole &= has_former || log.kind() != LogKind::Named || !relies_on_time(head);
-            // The program has not seen a lapsed value, so the write is concurrent with it.
-            let is_seen = |held: &Held<'_>| !self.estimates.has_lapsed(held.slot);
-            let is_wanted = move |shape: Shape| shape.has_value() && may_name(shape) && !shape.is_aside(Aside::Lapsed);
+            // The program has not seen a value that seems expired, so the write is concurrent with it.
+            let is_seen = |held: &Held<'_>| !self.estimates.seems_expired(held.slot);
+            let is_wanted =
+                move |shape: Shape| shape.has_value() && may_name(shape) && !shape.is_excluded(Exclusion::SeemsExpired);
             for held in self.shaped(key, is_wanted).filter(|held| is_other(&held.stamp) && is_seen(held)) {
                 if !self.name_chains_freed_by(log, key, held.stamp, writer) || !name(&held, writer) {
                     break;

@@ -174,7 +174,7 @@ fn name_some<'a>(entries: impl Iterator<Item = Held<'a>>, writer: &mut Contribut
 /// Returns a marked entry, unless the unset has not seen it. It may be superseded, because an entry from an old data
 /// folder has taken it over. Its name then removes that copy.
 fn needs_name(keys: Reader<'_>, slot: EntrySlot) -> Option<Held<'_>> {
-    keys.held_at(slot).filter(|_| !keys.estimates.has_lapsed(slot))
+    keys.held_at(slot).filter(|_| !keys.estimates.seems_expired(slot))
 }
 
 impl States {

@@ -14,7 +14,7 @@ use crate::events::Event;
 use crate::state::Reader;
 use crate::state::encoding::extremes::{Step, steps_in};
 use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
-use crate::state::store::{Aside, FEW, LogId, LogKind, Mention, Rules, Shape, Stamp};
+use crate::state::store::{Exclusion, FEW, LogId, LogKind, Mention, Rules, Shape, Stamp};
 use crate::types::MergeRule;
 use crate::wire::shared_hash;
 
@@ -212,7 +212,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the last write to a key that a wanted entry names, among `last` and the earlier writes of its log. Looks
-    /// at `tried` entries of each shelf, and stops at the first version that `matters` rejects.
+    /// at `tried` entries of each visibility of names, and stops at the first version that `matters` rejects.
     pub(super) fn last_named(
         self,
         key: &'a [u8],
@@ -245,7 +245,7 @@ impl<'a> Reader<'a> {
         key: &'a [u8],
         is_wanted: impl Fn(Shape) -> bool + 'a,
     ) -> impl Iterator<Item = Held<'a>> + 'a {
-        let is_wanted = move |shape: Shape| is_wanted(shape) && !shape.is_aside(Aside::HeldBack);
+        let is_wanted = move |shape: Shape| is_wanted(shape) && !shape.is_excluded(Exclusion::HeldBack);
         self.store.contributions_with(key, is_wanted).filter_map(move |slot| self.held_at(slot))
     }
 
@@ -263,7 +263,7 @@ impl<'a> Reader<'a> {
     /// Returns one entry as [`Self::counting`] would, or `None` if it has no part in the value.
     pub(crate) fn counted(self, held: Held<'a>) -> Option<Held<'a>> {
         let counts = !held.head.retracts
-            && !self.estimates.has_lapsed(held.slot)
+            && !self.estimates.seems_expired(held.slot)
             && !self.store.is_marked(held.slot)
             && !self.is_superseded(&held);
         counts.then(|| held.cut_at(self.unset_upto(&held)))
@@ -280,7 +280,7 @@ impl<'a> Reader<'a> {
         Some(UnsetUpto { version: last.stamp.version, total: last.total })
     }
 
-    /// Returns the contributions to a key that have not [lapsed](crate::state::disk::estimates), and for each whether it
+    /// Returns the contributions to a key that do not [seem expired](crate::state::disk::estimates), and for each whether it
     /// [is superseded](Self::is_superseded).
     fn judged(self, key: &'a [u8]) -> impl Iterator<Item = (Held<'a>, bool)> + 'a {
         let all_count = self.with_stamps(key).next().is_none() && !self.store.has_marks();
@@ -297,7 +297,7 @@ impl<'a> Reader<'a> {
             }
             (held, named.get(nth) || self.store.is_marked(held.slot) || self.has_only_outdated_copies(&held, |_| true))
         });
-        all.filter(move |(held, _)| !self.estimates.has_lapsed(held.slot))
+        all.filter(move |(held, _)| !self.estimates.seems_expired(held.slot))
     }
 
     /// Returns two bits for each entry of a shared key, in the batch that begins at `first`: whether the entry is
@@ -467,7 +467,7 @@ impl<'a> Reader<'a> {
     /// Returns the entry in a slot as [`Self::shown_contributions`] does.
     #[cfg(feature = "net")]
     pub(crate) fn shown_contribution(self, slot: EntrySlot) -> Option<SharedContribution<'a>> {
-        let held = self.held_at(slot).filter(|held| !self.estimates.has_lapsed(held.slot))?;
+        let held = self.held_at(slot).filter(|held| !self.estimates.seems_expired(held.slot))?;
         Some(self.shown(&held, self.store.is_marked(slot) || self.is_superseded(&held)))
     }
 

@@ -385,7 +385,7 @@ impl States {
         }
         if is_estimate {
             self.estimates.mark(now, slot);
-            self.estimates.set_lapsed(&mut self.store, slot, is_expired);
+            self.estimates.set_seems_expired(&mut self.store, slot, is_expired);
         }
         // If this process has the log open, another one writes it too. Finish it, so that no version is used twice.
         self.store.log_mut(log).is_writable &= has_ended;
@@ -397,7 +397,7 @@ impl States {
         if id.kind().is_of_writer() && draft.version == self.store.log(log).complete + 1 {
             self.store.log_mut(log).complete = draft.version;
         }
-        // A lapsed entry is not shown, but the values that it has overwritten are gone.
+        // An entry that seems expired is not shown, but the values that it has overwritten are gone.
         if is_expired && may_overwrite && !self.store.is_held_back(slot) {
             self.report_change(cx, slot, true);
         }

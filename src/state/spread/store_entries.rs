@@ -13,7 +13,7 @@ use crate::state::chains::{Descent, GOING_MAX, add_earlier_generations};
 use crate::state::chores::Chore;
 use crate::state::encoding::Contribution;
 use crate::state::repair::missing_versions::Gaps;
-use crate::state::store::{Aside, Born, EntryStage, FEW, Full, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
+use crate::state::store::{Born, EntryStage, Exclusion, FEW, Full, LogKind, MAYBE_REMOVED, SENDS_DONE, Stamp, Store};
 use crate::state::{States, sends_per_entry};
 use crate::types::{Class, Instant};
 use crate::wire::{Draft, RawSequence};
@@ -80,7 +80,7 @@ impl States {
         if entry.is_shared() && !self.store.is_held_back(slot) {
             self.on_contribution_counts(cx, members, slot, from.is_some());
         } else if entry.is_shared() {
-            self.store.set_aside(slot, Aside::HeldBack, true);
+            self.store.set_excluded(slot, Exclusion::HeldBack, true);
         }
         if from.is_some() {
             self.take_announcement(cx, slot);
@@ -130,13 +130,13 @@ impl States {
             if !has_waited {
                 continue;
             }
-            self.store.set_aside(slot, Aside::HeldBack, false);
+            self.store.set_excluded(slot, Exclusion::HeldBack, false);
             if let Some(former) = former {
                 let old = self.store.get(former).write_id();
                 self.store.supersede(former);
                 self.on_superseded(cx, members, former, old, (log, entry.born));
             }
-            if self.estimates.has_lapsed(slot) {
+            if self.estimates.seems_expired(slot) {
                 // It is not shown itself, but the values that it has overwritten are gone.
                 self.report_change(cx, slot, true);
             } else {
@@ -209,7 +209,7 @@ impl States {
             let until = new_born.at_age(members.settle_time());
             if until <= now {
                 let root = self.root();
-                self.store.release_ghost(slot);
+                self.store.release_stub(slot);
                 self.note_root_change(now, root);
             } else {
                 self.deadlines.set(now, slot, until);

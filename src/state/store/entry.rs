@@ -32,7 +32,7 @@ pub enum EntryStage {
     /// The entry is stored, and is so old that all members should have it. The state fingerprint includes it, unless
     /// the entry is ephemeral (valid only while its owner is up) and the owner is down.
     Settled,
-    /// A *ghost*: a later write has replaced the settled entry, and its key and value are gone. The state fingerprint
+    /// A *stub*: a later write has replaced the settled entry, and its key and value are gone. The state fingerprint
     /// keeps its hash until the later write has settled.
     Superseded,
 }

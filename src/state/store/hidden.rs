@@ -5,11 +5,12 @@
 //!
 //! - A *draft* is a log that is being written, and appears when it is whole.
 //! - A *discarded* log waits for its removal.
-//! - *Doomed* logs and entries are marked one by one, and stay visible until all of them are hidden together. Pages
-//!   still have a doomed entry, since its log goes on. A doomed log leaves the lists of all logs at once, so that no listing
-//!   or tour has to skip thousands of them. Only reads of keys and the search by id still find it.
+//! - *Compacted* logs and entries are those that a new checkpoint replaces. They are marked one by one, and stay visible
+//!   until all of them are hidden together. Pages still have a compacted entry, since its log goes on. A compacted log
+//!   leaves the lists of all logs at once, so that no listing or tour has to skip thousands of them. Only reads of keys and
+//!   the search by id still find it.
 
-use super::{Aside, Shape, Store};
+use super::{Exclusion, Shape, Store};
 use crate::bounded::{EntrySlot, LogSlot, SlotSet};
 
 /// The logs and entries that are hidden, or are about to be.
@@ -19,9 +20,9 @@ pub(super) struct Hidden {
     has_any: bool,
     draft: Option<LogSlot>,
     discarded: SlotSet<LogSlot>,
-    hides_doomed: bool,
-    doomed_logs: SlotSet<LogSlot>,
-    pub doomed_entries: SlotSet<EntrySlot>,
+    hides_compacted: bool,
+    compacted_logs: SlotSet<LogSlot>,
+    pub compacted_entries: SlotSet<EntrySlot>,
 }
 
 impl Hidden {
@@ -30,9 +31,9 @@ impl Hidden {
             has_any: false,
             draft: None,
             discarded: SlotSet::new(logs),
-            hides_doomed: false,
-            doomed_logs: SlotSet::new(logs),
-            doomed_entries: SlotSet::new(entries),
+            hides_compacted: false,
+            compacted_logs: SlotSet::new(logs),
+            compacted_entries: SlotSet::new(entries),
         }
     }
 
@@ -43,17 +44,19 @@ impl Hidden {
     /// Forgets a log that is released.
     pub fn forget_log(&mut self, log: LogSlot) {
         self.discarded.remove(log);
-        self.doomed_logs.remove(log);
+        self.compacted_logs.remove(log);
         self.update();
     }
 
     fn update(&mut self) {
-        self.has_any = self.draft.is_some() || self.hides_doomed || !self.discarded.is_empty();
+        self.has_any = self.draft.is_some() || self.hides_compacted || !self.discarded.is_empty();
     }
 
     #[cold]
     fn has_log(&self, log: LogSlot) -> bool {
-        self.draft == Some(log) || self.discarded.contains(log) || self.hides_doomed && self.doomed_logs.contains(log)
+        self.draft == Some(log)
+            || self.discarded.contains(log)
+            || self.hides_compacted && self.compacted_logs.contains(log)
     }
 }
 
@@ -76,12 +79,12 @@ impl Store {
     /// Whether reads must skip an entry, because it or its log is hidden.
     #[inline]
     pub fn is_entry_hidden(&self, slot: EntrySlot) -> bool {
-        self.hidden.has_any && (self.is_in_hidden_log(slot) || self.hidden.hides_doomed && self.is_doomed(slot))
+        self.hidden.has_any && (self.is_in_hidden_log(slot) || self.hidden.hides_compacted && self.is_compacted(slot))
     }
 
     /// Whether all entries of this shape are hidden.
     pub(super) const fn hides(&self, shape: Shape) -> bool {
-        shape.is_aside(Aside::Doomed) && self.hidden.hides_doomed
+        shape.is_excluded(Exclusion::Compacted) && self.hidden.hides_compacted
     }
 
     /// Whether an entry is in a log that waits for its removal.
@@ -108,74 +111,74 @@ impl Store {
 
     /// Returns a hidden log that waits for its removal.
     pub fn first_garbage(&self) -> Option<LogSlot> {
-        let Hidden { discarded, hides_doomed, doomed_logs, .. } = &self.hidden;
-        let doomed = || hides_doomed.then(|| doomed_logs.first_from(LogSlot::FIRST))?;
-        discarded.first_from(LogSlot::FIRST).or_else(doomed)
+        let Hidden { discarded, hides_compacted, compacted_logs, .. } = &self.hidden;
+        let compacted = || hides_compacted.then(|| compacted_logs.first_from(LogSlot::FIRST))?;
+        discarded.first_from(LogSlot::FIRST).or_else(compacted)
     }
 
     /// Returns the first log that is hidden for good, from a slot on.
     pub fn garbage_from(&self, from: LogSlot) -> Option<LogSlot> {
-        let Hidden { discarded, hides_doomed, doomed_logs, .. } = &self.hidden;
-        let doomed = hides_doomed.then(|| doomed_logs.first_from(from)).flatten();
-        discarded.first_from(from).into_iter().chain(doomed).min()
+        let Hidden { discarded, hides_compacted, compacted_logs, .. } = &self.hidden;
+        let compacted = hides_compacted.then(|| compacted_logs.first_from(from)).flatten();
+        discarded.first_from(from).into_iter().chain(compacted).min()
     }
 
-    pub fn doom_log(&mut self, log: LogSlot) {
-        debug_assert!(!self.hidden.hides_doomed, "all are hidden together");
+    pub fn mark_log_compacted(&mut self, log: LogSlot) {
+        debug_assert!(!self.hidden.hides_compacted, "all are hidden together");
         self.unlist_log(log);
-        self.hidden.doomed_logs.insert(log);
+        self.hidden.compacted_logs.insert(log);
     }
 
-    pub(super) fn is_doomed_log(&self, log: LogSlot) -> bool {
-        self.hidden.doomed_logs.contains(log)
+    pub(super) fn is_compacted_log(&self, log: LogSlot) -> bool {
+        self.hidden.compacted_logs.contains(log)
     }
 
-    pub fn set_doomed(&mut self, slot: EntrySlot, is_doomed: bool) {
-        debug_assert!(!self.hidden.hides_doomed && self.get(slot).is_held(), "all are hidden together");
-        let doomed = &mut self.hidden.doomed_entries;
-        if is_doomed {
-            doomed.insert(slot)
+    pub fn set_compacted(&mut self, slot: EntrySlot, is_compacted: bool) {
+        debug_assert!(!self.hidden.hides_compacted && self.get(slot).is_held(), "all are hidden together");
+        let compacted = &mut self.hidden.compacted_entries;
+        if is_compacted {
+            compacted.insert(slot)
         } else {
-            doomed.remove(slot)
+            compacted.remove(slot)
         }
-        self.note_doom(slot);
+        self.exclude_if_compacted(slot);
     }
 
-    /// Sets an entry [aside](super::inactive) if it or its log is doomed, and otherwise back. Returns whether it has moved.
-    pub fn note_doom(&mut self, slot: EntrySlot) -> bool {
-        self.set_aside(slot, Aside::Doomed, self.is_doomed(slot) || self.is_in_doomed_log(slot))
+    /// [Excludes](super::inactive) an entry if it or its log is compacted, and otherwise ends that. Returns whether it has moved.
+    pub fn exclude_if_compacted(&mut self, slot: EntrySlot) -> bool {
+        self.set_excluded(slot, Exclusion::Compacted, self.is_compacted(slot) || self.is_in_compacted_log(slot))
     }
 
-    pub fn is_doomed(&self, slot: EntrySlot) -> bool {
-        self.hidden.doomed_entries.contains(slot)
+    pub fn is_compacted(&self, slot: EntrySlot) -> bool {
+        self.hidden.compacted_entries.contains(slot)
     }
 
-    pub(super) fn is_in_doomed_log(&self, slot: EntrySlot) -> bool {
-        self.is_doomed_log(self.get(slot).log())
+    pub(super) fn is_in_compacted_log(&self, slot: EntrySlot) -> bool {
+        self.is_compacted_log(self.get(slot).log())
     }
 
-    /// Returns the first doomed entry at or after a slot.
-    pub fn first_doomed_from(&self, slot: EntrySlot) -> Option<EntrySlot> {
+    /// Returns the first compacted entry at or after a slot.
+    pub fn first_compacted_from(&self, slot: EntrySlot) -> Option<EntrySlot> {
         self.touch(1);
-        self.hidden.doomed_entries.first_from(slot)
+        self.hidden.compacted_entries.first_from(slot)
     }
 
-    /// Hides all doomed logs and entries.
-    pub fn hide_doomed(&mut self) {
-        (self.hidden.hides_doomed, self.names.shows_doomed) = (true, false);
+    /// Hides all compacted logs and entries.
+    pub fn hide_compacted(&mut self) {
+        (self.hidden.hides_compacted, self.names.shows_compacted) = (true, false);
         if let Some(tracker) = &mut self.tracker {
             // A copy may have the hidden logs, and further records cannot take them back.
-            tracker.is_spoiled |= !self.hidden.doomed_logs.is_empty();
+            tracker.is_spoiled |= !self.hidden.compacted_logs.is_empty();
         }
         self.hidden.update();
         self.mark_all_changed();
     }
 
-    /// Notes that all doomed logs and entries are removed or spared.
-    pub fn end_doom(&mut self) {
+    /// Notes that all compacted logs and entries are removed or spared.
+    pub fn end_compaction(&mut self) {
         let hidden = &mut self.hidden;
-        debug_assert!(hidden.doomed_logs.is_empty() && hidden.doomed_entries.is_empty());
-        (hidden.hides_doomed, self.names.shows_doomed) = (false, false);
+        debug_assert!(hidden.compacted_logs.is_empty() && hidden.compacted_entries.is_empty());
+        (hidden.hides_compacted, self.names.shows_compacted) = (false, false);
         hidden.update();
     }
 }
@@ -188,13 +191,13 @@ mod tests {
     use crate::types::{Instant, NodeId};
 
     #[test]
-    fn no_search_skips_doomed_logs_one_by_one() {
+    fn no_search_skips_compacted_logs_one_by_one() {
         let mut store = Store::new(&Limits::default());
         let ids = (1..=1_000).map(|nth| LogId::of_writer(LogKind::Totals, 1, nth << 32));
         let logs: Vec<_> = ids.filter_map(|id| store.add_log(id.owner, id.generation, Instant::ZERO)).collect();
-        let (&kept, doomed) = logs.split_last().expect("there is room");
-        doomed.iter().for_each(|log| store.doom_log(*log));
-        store.hide_doomed();
+        let (&kept, compacted) = logs.split_last().expect("there is room");
+        compacted.iter().for_each(|log| store.mark_log_compacted(*log));
+        store.hide_compacted();
         let (before, [first, last]) = (store.touched(), [0, u64::MAX].map(NodeId::from_u64));
         assert_eq!(store.first_log_from(LogSlot::FIRST), Some(kept));
         assert!(store.logs_in(first, last).eq([kept]));

@@ -19,8 +19,8 @@
 //! The mark is on the first entry of a [list](super::siblings), and stands for the whole list. Later entries go to a list
 //! with another group number. An entry leaves its marked list when a retraction overwrites it.
 
-use super::names::Shelf;
-use super::siblings::{Aside, FEW, OVERWRITTEN, Shape};
+use super::names::Visibility;
+use super::siblings::{Exclusion, FEW, OVERWRITTEN, Shape};
 use super::{LogKind, Stamp, Store};
 use crate::bounded::EntrySlot;
 use crate::state::encoding::Contribution;
@@ -99,7 +99,7 @@ impl Store {
 
     /// Whether an entry has taken effect, and is not about to be hidden.
     fn lasts(&self, slot: EntrySlot) -> bool {
-        !self.is_held_back(slot) && !self.is_doomed(slot) && !self.is_in_doomed_log(slot)
+        !self.is_held_back(slot) && !self.is_compacted(slot) && !self.is_in_compacted_log(slot)
     }
 
     /// Whether one of the first few entries that supersede the one in `slot` [lasts](Self::lasts), and is not `going`.
@@ -111,45 +111,45 @@ impl Store {
 
     /// Notes whether a reason applies to an entry. Does nothing unless that belongs to a shared key. Returns whether it has moved.
     #[inline]
-    pub fn set_aside(&mut self, slot: EntrySlot, reason: Aside, applies: bool) -> bool {
-        let Some(mut shape) = self.shape_of(slot).filter(|shape| shape.is_aside(reason) != applies) else {
+    pub fn set_excluded(&mut self, slot: EntrySlot, reason: Exclusion, applies: bool) -> bool {
+        let Some(mut shape) = self.shape_of(slot).filter(|shape| shape.is_excluded(reason) != applies) else {
             return false;
         };
         let moves = !applies || self.list_from(slot).nth(FEW / 2).is_some();
         if moves {
-            shape.aside ^= reason as u8;
-            self.shelve_names(slot, shape);
+            shape.exclusions ^= reason as u8;
+            self.update_visibility_of_names(slot, shape);
             shape.group = if shape.group == OVERWRITTEN { OVERWRITTEN } else { 0 };
             self.move_to(slot, shape, self.is_marked(slot));
         }
         moves
     }
 
-    /// Moves the names of an entry to the shelf for its shape.
-    fn shelve_names(&mut self, slot: EntrySlot, shape: Shape) {
-        let shelf = if shape.is_aside(Aside::HeldBack) {
-            Shelf::None
-        } else if shape.is_aside(Aside::Doomed) {
-            Shelf::Doomed
+    /// Gives the names of an entry the visibility that follows from its shape.
+    fn update_visibility_of_names(&mut self, slot: EntrySlot, shape: Shape) {
+        let visibility = if shape.is_excluded(Exclusion::HeldBack) {
+            Visibility::Never
+        } else if shape.is_excluded(Exclusion::Compacted) {
+            Visibility::UntilHidden
         } else {
-            Shelf::Usual
+            Visibility::Always
         };
-        self.names.shows_doomed |= shelf == Shelf::Doomed && !self.hides(shape);
-        self.names.shelve(slot, shelf);
+        self.names.shows_compacted |= visibility == Visibility::UntilHidden && !self.hides(shape);
+        self.names.set_visibility(slot, visibility);
     }
 
-    /// Panics if an entry is set aside for a reason that no longer applies. Reads would miss it.
+    /// Panics if an entry is excluded for a reason that no longer applies. Reads would miss it.
     #[cfg(feature = "sim-hooks")]
-    pub fn check_aside(&self, has_lapsed: impl Fn(EntrySlot) -> bool) {
+    pub fn check_exclusions(&self, seems_expired: impl Fn(EntrySlot) -> bool) {
         for (slot, sibling) in (0..).map(EntrySlot::new).zip(&self.records.siblings) {
-            let Some(shape) = sibling.shape.filter(|shape| shape.aside != 0) else { continue };
+            let Some(shape) = sibling.shape.filter(|shape| shape.exclusions != 0) else { continue };
             let reasons = [
-                (Aside::Doomed, self.is_doomed(slot) || self.is_in_doomed_log(slot)),
-                (Aside::HeldBack, self.is_held_back(slot)),
-                (Aside::Lapsed, has_lapsed(slot)),
+                (Exclusion::Compacted, self.is_compacted(slot) || self.is_in_compacted_log(slot)),
+                (Exclusion::HeldBack, self.is_held_back(slot)),
+                (Exclusion::SeemsExpired, seems_expired(slot)),
             ];
             for (reason, applies) in reasons {
-                assert!(applies || !shape.is_aside(reason), "{:?} is no longer {reason:?}", self.stamp_of(slot));
+                assert!(applies || !shape.is_excluded(reason), "{:?} is no longer {reason:?}", self.stamp_of(slot));
             }
         }
     }
@@ -227,7 +227,7 @@ impl Store {
         left.map(|(first, shape)| (shape, self.list_len(first)))
     }
 
-    /// Whether the entries of a list may count: they are neither tombstones, nor marked, overwritten or set aside.
+    /// Whether the entries of a list may count: they are neither tombstones, nor marked, overwritten or excluded.
     pub fn is_left(&self, first: EntrySlot, shape: Shape) -> bool {
         shape.is_left() && !self.hides(shape) && !self.unset.contains(first)
     }
@@ -299,7 +299,7 @@ mod tests {
         let (mut store, slots, old) = crowded();
         for (applies, found) in [(true, FEW / 2), (false, WRITERS)] {
             for slot in &slots {
-                store.set_aside(*slot, Aside::HeldBack, applies);
+                store.set_excluded(*slot, Exclusion::HeldBack, applies);
             }
             assert_eq!(store.contributions_left(KEY, |_| true).count(), found);
             assert_eq!(store.superseders(KEY, old).count(), found);
@@ -308,11 +308,11 @@ mod tests {
     }
 
     #[test]
-    fn searches_find_doomed_entries_until_they_are_hidden() {
+    fn searches_find_compacted_entries_until_they_are_hidden() {
         let (mut store, slots, old) = crowded();
-        slots.iter().for_each(|slot| store.set_doomed(*slot, true));
+        slots.iter().for_each(|slot| store.set_compacted(*slot, true));
         assert_eq!(store.superseders(KEY, old).count(), WRITERS);
-        store.hide_doomed();
+        store.hide_compacted();
         assert_eq!(store.superseders(KEY, old).count(), FEW / 2);
     }
 
@@ -322,9 +322,9 @@ mod tests {
         assert!(store.mark_unset(KEY, |_| true));
         let (unset, later) = slots.split_at(WRITERS / 2);
         later.iter().for_each(|slot| store.unmark(*slot));
-        for is_doomed in [true, false] {
-            slots.iter().for_each(|slot| store.set_doomed(*slot, is_doomed));
-            assert_eq!(store.has_shape(KEY, |shape| shape.is_aside(Aside::Doomed)), is_doomed);
+        for is_compacted in [true, false] {
+            slots.iter().for_each(|slot| store.set_compacted(*slot, is_compacted));
+            assert_eq!(store.has_shape(KEY, |shape| shape.is_excluded(Exclusion::Compacted)), is_compacted);
             assert!(unset.iter().all(|slot| store.is_marked(*slot)));
             assert_eq!(store.contributions_left(KEY, |_| true).count(), later.len());
         }

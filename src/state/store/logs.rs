@@ -28,7 +28,7 @@ pub struct Log {
     /// Some later writes may be stored as well.
     pub complete: u64,
     /// The part of the state fingerprint that comes from this log: the sum of the hashes of its [settled](crate::state)
-    /// entries and its ghosts. Ephemeral entries are included only while the owner is up.
+    /// entries and its stubs. Ephemeral entries are included only while the owner is up.
     pub(crate) sum: u64,
     /// The generation of the owner, which increases with each restart.
     pub generation: u32,
@@ -47,7 +47,7 @@ pub struct Log {
     /// and `complete` is not stored here, its key was removed or written again.
     pub floor: u64,
     /// The number of replaced entries of this log whose hashes are still part of the fingerprint.
-    pub ghosts: u32,
+    pub stubs: u32,
     /// The member that sent the latest new entries of this log, so they need not be sent back to it. This is its slot
     /// in the member table plus one, or 0 for none.
     pub latest_sender: u32,
@@ -79,7 +79,7 @@ impl Log {
         floor: 0,
         sum: 0,
         ephemeral_sum: 0,
-        ghosts: 0,
+        stubs: 0,
         latest_sender: 0,
         last: 0,
         first_to_gossip: 0,
@@ -215,9 +215,9 @@ impl Store {
         self.bucket_logs[state_bucket_of(self.records.owner(at))] -= 1;
     }
 
-    /// Takes a log out of all lists of logs, unless its doom has done so. The index keeps it.
+    /// Takes a log out of all lists of logs, unless that was done when it was marked as compacted. The index keeps it.
     pub(super) fn unlist_log(&mut self, at: LogSlot) {
-        if !self.is_doomed_log(at) {
+        if !self.is_compacted_log(at) {
             self.unlink_log(at);
             self.used_logs.remove(at);
         }
@@ -280,7 +280,7 @@ impl Store {
     /// Removes a log that has no entries, not even superseded ones.
     pub fn release_log(&mut self, at: LogSlot) {
         let log = self.records.logs[at.index()];
-        assert!(log.in_use && log.is_empty() && log.ghosts == 0, "nothing of it is held or counted");
+        assert!(log.in_use && log.is_empty() && log.stubs == 0, "nothing of it is held or counted");
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
         self.track_release(at);
         self.unindex_log(at);
@@ -324,7 +324,7 @@ impl Store {
         !log.is_ephemeral() || self.up_log_of(log.owner).is_some_and(|up| self.log(up).generation <= log.generation)
     }
 
-    /// Whether no log has the same owner id, unless it is doomed. Two such logs would replace each other's entries under
+    /// Whether no log has the same owner id, unless it is compacted. Two such logs would replace each other's entries under
     /// reserved keys.
     pub fn is_unused(&self, id: LogId) -> bool {
         self.all_logs_in(LogId { generation: 0, ..id }, id.owner).next().is_none()
@@ -447,11 +447,20 @@ impl Store {
 
     /// Describes the key in a slot for an event.
     pub fn state_ref(&self, slot: EntrySlot, removed: bool) -> StateRef {
-        let Stamp { owner, life, version } = self.shown_stamp(slot);
+        let Stamp { owner, life: generation, version } = self.shown_stamp(slot);
         let (owner, key, shared) = match self.durable_key(slot) {
             Some(DurableKey { owner, key }) => (owner, key, false),
             None => (owner, self.key(slot), self.get(slot).is_shared()),
         };
-        StateRef { owner, life, version, key: Key::of_entry(key), removed, shared, slot, follows_owner: false }
+        StateRef {
+            owner,
+            life: generation,
+            version,
+            key: Key::of_entry(key),
+            removed,
+            shared,
+            slot,
+            follows_owner: false,
+        }
     }
 }

@@ -14,7 +14,7 @@
 //!
 //! The fingerprint includes an entry once it has [settled](crate::state). The age of the entry decides, not the time of
 //! its arrival, so all nodes change their fingerprints at nearly the same time, and healthy nodes agree while others
-//! write. For the same reason, a superseded entry stays in the fingerprint as a [ghost](EntryStage::Superseded) until
+//! write. For the same reason, a superseded entry stays in the fingerprint as a [stub](EntryStage::Superseded) until
 //! its successor has settled.
 
 mod cursors;
@@ -39,7 +39,7 @@ pub(crate) use logs::{HEADER_KEY, Log, header_of_log};
 pub(crate) use names::Mention;
 pub(crate) use order::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, LogRoom, Used};
-pub(crate) use siblings::{Aside, FEW, Rules, Shape, Time};
+pub(crate) use siblings::{Exclusion, FEW, Rules, Shape, Time};
 #[cfg(feature = "sim-hooks")]
 pub use slots::PROTECTED_BITS;
 pub(crate) use tracking::{CopiedLog, KeyChanges};
@@ -125,10 +125,10 @@ pub struct Store {
     /// It grows by the room that a retraction frees, and ends with the last mark.
     pub for_unsets: LogRoom,
     records: Records,
-    /// The slots of the entries that are held, of the ghosts, and of the entries that may be forgotten when room is
+    /// The slots of the entries that are held, of the stubs, and of the entries that may be forgotten when room is
     /// short: tombstones, unsets of values, and unsets of accounts whose effect shows.
     held: SlotSet<EntrySlot>,
-    ghosts: SlotSet<EntrySlot>,
+    stubs: SlotSet<EntrySlot>,
     pub removals: SlotSet<EntrySlot>,
     /// Finds an attribute by its owner and key, and a contribution to a shared key by its log and key.
     key_index: Index<EntrySlot>,
@@ -142,7 +142,7 @@ pub struct Store {
     signposts: Tree,
     /// The entry that was last linked into its log, or [gone to](Store::go_to_version): its slot plus one, or 0 if it is gone.
     bookmark: u32,
-    /// The slots of all logs that are not [doomed](hidden): as a set, in the order of their ids, and for writer logs in the order of their writers.
+    /// The slots of all logs that are not [compacted](hidden): as a set, in the order of their ids, and for writer logs in the order of their writers.
     used_logs: SlotSet<LogSlot>,
     logs_by_id: Tree<LogSlot>,
     logs_by_writer: Tree<LogSlot>,
@@ -194,7 +194,7 @@ impl Store {
                 arena: Arena::new(slots, arena_capacity(limits), TTL_LEN + Self::entry_len_max(limits)),
             },
             held: SlotSet::new(slots),
-            ghosts: SlotSet::new(slots),
+            stubs: SlotSet::new(slots),
             removals: SlotSet::new(slots),
             unset: SlotSet::new(slots),
             key_index: Index::dense(slots),
@@ -313,11 +313,11 @@ impl Store {
         self.held.first_from(slot)
     }
 
-    /// Returns the first ghost at or after a slot, or else the lowest one.
+    /// Returns the first stub at or after a slot, or else the lowest one.
     #[must_use]
-    pub fn next_ghost(&self, slot: EntrySlot) -> Option<EntrySlot> {
+    pub fn next_stub(&self, slot: EntrySlot) -> Option<EntrySlot> {
         self.touch(1);
-        self.ghosts.first_around(slot)
+        self.stubs.first_around(slot)
     }
 
     /// Returns the key and the value of an entry that is held.

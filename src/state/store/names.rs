@@ -6,7 +6,7 @@
 //!
 //! The mentions of sets are in the same table.
 //!
-//! The names of entries that are set [aside](super::inactive) are on another [`Shelf`], so a search need not skip them.
+//! The names of entries that are [excluded](super::inactive) have another [`Visibility`], so a search need not skip them.
 //!
 //! A large set takes many entries. So the same table has all that these entries *mention*: their elements, and the
 //! additions that they remove.
@@ -30,8 +30,8 @@ const BYTES_PER_NAME_MIN: usize = 9;
 /// The number of random positions at which [`Names::any_position`] looks.
 const TRIES: u32 = 64;
 
-/// The shelves on which a search looks.
-const SEARCHED: &[Shelf] = &[Shelf::Usual, Shelf::Doomed];
+/// The visibilities of the names that a search may find.
+const SEARCHED: &[Visibility] = &[Visibility::Always, Visibility::UntilHidden];
 
 /// Identifies a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,14 +53,14 @@ impl ListId {
     }
 }
 
-/// Decides which searches find a name. Each shelf has its own trees.
+/// Decides which searches find a name. Each visibility has its own trees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shelf {
-    Usual,
-    /// Searches find the name until all [doomed](super::hidden) entries are hidden.
-    Doomed,
+pub(super) enum Visibility {
+    Always,
+    /// Searches find the name until all [compacted](super::hidden) entries are hidden.
+    UntilHidden,
     /// The name is in no tree: its entry is held back, or it is free.
-    None,
+    Never,
 }
 
 /// One stamp or mention in one entry.
@@ -71,15 +71,15 @@ struct Name {
     version: RawSequence,
     /// Whether the index has this name, which stands for its tree.
     is_anchor: bool,
-    shelf: Shelf,
+    visibility: Visibility,
     slot: EntrySlot,
     /// The next name of the same entry or of the free list, plus one, or 0 for none.
     link: u32,
 }
 
 impl Name {
-    fn is_in(&self, list: ListId, shelf: Shelf) -> bool {
-        self.hash == list.hash && self.version.get() == list.version && self.shelf == shelf
+    fn is_in(&self, list: ListId, visibility: Visibility) -> bool {
+        self.hash == list.hash && self.version.get() == list.version && self.visibility == visibility
     }
 
     const fn hash(&self) -> NodeId {
@@ -100,8 +100,8 @@ pub(super) struct Names {
     len: usize,
     /// The length up to which there is room for the names of one more entry.
     len_max: usize,
-    /// Whether searches look at [`Shelf::Doomed`].
-    pub shows_doomed: bool,
+    /// Whether searches look at [`Visibility::UntilHidden`].
+    pub shows_compacted: bool,
 }
 
 const fn len_max(limits: &Limits) -> usize {
@@ -116,7 +116,7 @@ impl Names {
     pub fn new(limits: &Limits) -> Self {
         let (capacity, of_entry) = (capacity(limits), boxed_slice(Store::entry_slots(limits), 0));
         let (all, anchors, trees) = (Vec::with_capacity(capacity), Index::dense(capacity), Forest::new(capacity));
-        Self { all, anchors, trees, of_entry, free: 0, len: 0, len_max: len_max(limits), shows_doomed: false }
+        Self { all, anchors, trees, of_entry, free: 0, len: 0, len_max: len_max(limits), shows_compacted: false }
     }
 
     pub const fn memory_bytes(limits: &Limits) -> usize {
@@ -135,9 +135,9 @@ impl Names {
         self.len == 0
     }
 
-    /// Whether a search may find anything on a shelf.
-    fn may_have(&self, shelf: Shelf) -> bool {
-        self.len > 0 && (shelf == Shelf::Usual || self.shows_doomed)
+    /// Whether a search may find any name with this visibility.
+    fn may_have(&self, visibility: Visibility) -> bool {
+        self.len > 0 && (visibility == Visibility::Always || self.shows_compacted)
     }
 
     /// Whether there is room for the names of one more entry. Only malformed entries fill the table before the store.
@@ -152,7 +152,7 @@ impl Names {
             hash: list.hash,
             version: RawSequence::new(list.version),
             is_anchor: false,
-            shelf: Shelf::None,
+            visibility: Visibility::Never,
             slot,
             link: core::mem::replace(&mut self.of_entry[slot.index()], at + 1),
         };
@@ -160,7 +160,7 @@ impl Names {
             Some(unused) => self.free = core::mem::replace(unused, new).link,
             None => self.all.push(new),
         }
-        self.put_on_shelf(at, Shelf::Usual);
+        self.link(at, Visibility::Always);
         self.len += 1;
     }
 
@@ -168,39 +168,39 @@ impl Names {
     pub fn remove(&mut self, slot: EntrySlot) {
         let mut link = core::mem::take(&mut self.of_entry[slot.index()]);
         while let Some(at) = link.checked_sub(1) {
-            self.take_off_shelf(at);
+            self.unlink(at);
             let free = core::mem::replace(&mut self.free, link);
             link = core::mem::replace(&mut self.all[at as usize].link, free);
             self.len -= 1;
         }
     }
 
-    /// Moves all names of an entry to a shelf.
-    pub fn shelve(&mut self, slot: EntrySlot, shelf: Shelf) {
+    /// Changes the visibility of all names of an entry.
+    pub fn set_visibility(&mut self, slot: EntrySlot, visibility: Visibility) {
         let mut link = self.of_entry[slot.index()];
         while let Some(at) = link.checked_sub(1) {
-            self.take_off_shelf(at);
-            if shelf != Shelf::None {
-                self.put_on_shelf(at, shelf);
+            self.unlink(at);
+            if visibility != Visibility::Never {
+                self.link(at, visibility);
             }
             link = self.all[at as usize].link;
         }
     }
 
-    fn put_on_shelf(&mut self, at: u32, shelf: Shelf) {
+    fn link(&mut self, at: u32, visibility: Visibility) {
         let new = self.all[at as usize];
-        let (anchor, all) = (self.anchor_of(new.hash, shelf), &mut self.all);
+        let (anchor, all) = (self.anchor_of(new.hash, visibility), &mut self.all);
         let is_before = |other: &Name| other.version.get() >= new.version.get();
         match anchor {
             Some(anchor) => self.trees.insert(at, anchor, |other| is_before(&all[other as usize])),
             None => self.anchors.insert(new.hash(), at),
         }
-        all[at as usize] = Name { is_anchor: anchor.is_none(), shelf, ..new };
+        all[at as usize] = Name { is_anchor: anchor.is_none(), visibility, ..new };
     }
 
-    fn take_off_shelf(&mut self, at: u32) {
+    fn unlink(&mut self, at: u32) {
         let (old, other) = (self.all[at as usize], self.trees.remove(at));
-        self.all[at as usize] = Name { is_anchor: false, shelf: Shelf::None, ..old };
+        self.all[at as usize] = Name { is_anchor: false, visibility: Visibility::Never, ..old };
         match other {
             _ if !old.is_anchor => {}
             Some(other) => {
@@ -211,14 +211,15 @@ impl Names {
         }
     }
 
-    fn anchor_of(&self, hash: u32, shelf: Shelf) -> Option<u32> {
-        let is_wanted = |name: &Name| name.hash == hash && name.shelf == shelf;
+    fn anchor_of(&self, hash: u32, visibility: Visibility) -> Option<u32> {
+        let is_wanted = |name: &Name| name.hash == hash && name.visibility == visibility;
         self.anchors.find(NodeId::from_u64(u64::from(hash) << 32), |at| is_wanted(&self.all[at as usize]))
     }
 
-    /// Returns the first name on a shelf that is in a list, or in one of an earlier write of the same log.
-    fn first_from(&self, list: ListId, shelf: Shelf) -> Option<u32> {
-        let anchor = (shelf == Shelf::Usual || self.shows_doomed).then(|| self.anchor_of(list.hash, shelf))??;
+    /// Returns the first name with this visibility that is in a list, or in one of an earlier write of the same log.
+    fn first_from(&self, list: ListId, visibility: Visibility) -> Option<u32> {
+        let anchor = (visibility == Visibility::Always || self.shows_compacted)
+            .then(|| self.anchor_of(list.hash, visibility))??;
         self.trees.iter_from(anchor, |at| self.all[at as usize].version.get() > list.version).next()
     }
 
@@ -227,50 +228,50 @@ impl Names {
         core::iter::successors(from, |at| self.trees.next(*at)).map(|at| (at, &self.all[at as usize]))
     }
 
-    fn has_at(&self, list: ListId, shelf: Shelf, position: u32) -> bool {
-        self.all.get(position as usize).is_some_and(|name| name.is_in(list, shelf))
+    fn has_at(&self, list: ListId, visibility: Visibility, position: u32) -> bool {
+        self.all.get(position as usize).is_some_and(|name| name.is_in(list, visibility))
     }
 
     /// Returns the entries of a list, each with its *position*, which stays the same while others come and go. Begins at
-    /// `from`, or with the first entry if the list has no such position. The doomed entries come last.
+    /// `from`, or with the first entry if the list has no such position. The compacted entries come last.
     pub fn list_from(&self, list: ListId, from: Option<u32>) -> impl Iterator<Item = (u32, EntrySlot)> {
-        let resumed = |shelf| from.filter(|from| self.has_at(list, shelf, *from));
-        let (usual, doomed) = match resumed(Shelf::Doomed) {
+        let resumed = |visibility| from.filter(|from| self.has_at(list, visibility, *from));
+        let (usual, compacted) = match resumed(Visibility::UntilHidden) {
             None => (
-                resumed(Shelf::Usual).or_else(|| self.first_from(list, Shelf::Usual)),
-                self.first_from(list, Shelf::Doomed),
+                resumed(Visibility::Always).or_else(|| self.first_from(list, Visibility::Always)),
+                self.first_from(list, Visibility::UntilHidden),
             ),
-            doomed => (None, doomed.filter(|_| self.shows_doomed)),
+            compacted => (None, compacted.filter(|_| self.shows_compacted)),
         };
         let in_list =
             move |first| self.rest_from(first).take_while(move |(_, name)| name.version.get() == list.version);
-        in_list(usual).chain(in_list(doomed)).map(|(at, name)| (at, name.slot))
+        in_list(usual).chain(in_list(compacted)).map(|(at, name)| (at, name.slot))
     }
 
     /// Tries to draw a position of a list. The larger the list's share of the table, the likelier is a result.
     pub fn any_position(&self, list: ListId, seed: u32) -> Option<u32> {
         let mut drawn = (0..TRIES).filter_map(|nth| scatter(seed.wrapping_add(nth)).checked_rem(self.all.len() as u32));
-        drawn.find(|at| self.has_at(list, Shelf::Usual, *at))
+        drawn.find(|at| self.has_at(list, Visibility::Always, *at))
     }
 }
 
 impl Store {
     /// Returns the entries of a shared key that may name a write of `log` with one of these versions, each with the version
-    /// that it names. Goes through one shelf after the other, each with the latest write first.
-    fn namers_on<'a>(
+    /// that it names. Goes through one visibility after the other, each with the latest write first.
+    fn namers_with<'a>(
         &'a self,
-        shelves: &'static [Shelf],
+        visibilities: &'static [Visibility],
         (key, log): (&'a [u8], LogId),
         versions: RangeInclusive<u64>,
     ) -> impl Iterator<Item = (u64, EntrySlot)> + 'a {
         let (names, (first, last)) = (&self.names, versions.into_inner());
-        let (mut shelves, mut next) = (shelves.iter(), None);
+        let (mut visibilities, mut next) = (visibilities.iter(), None);
         core::iter::from_fn(move || {
             loop {
                 let is_wanted = |at: &u32| names.all[*at as usize].version.get() >= first;
                 let Some(at) = next.filter(is_wanted) else {
-                    let shelf = *shelves.find(|shelf| names.may_have(**shelf))?;
-                    next = names.first_from(ListId::of_write(shared_hash(key), log.at(last)), shelf);
+                    let visibility = *visibilities.find(|visibility| names.may_have(**visibility))?;
+                    next = names.first_from(ListId::of_write(shared_hash(key), log.at(last)), visibility);
                     continue;
                 };
                 let name = &names.all[at as usize];
@@ -284,19 +285,19 @@ impl Store {
     }
 
     /// Returns the entries of a shared key that may name the write `last` or an earlier one of its log, each with the version
-    /// that it names. There is one sequence for each shelf, with the latest write first.
+    /// that it names. There is one sequence for each visibility, with the latest write first.
     pub fn namers<'a>(
         &'a self,
         key: &'a [u8],
         last: Stamp,
     ) -> impl Iterator<Item = impl Iterator<Item = (u64, EntrySlot)>> {
-        let shelves = SEARCHED.chunks(1).filter(|shelf| self.names.may_have(shelf[0]));
-        shelves.map(move |shelf| self.namers_on(shelf, (key, last.log()), 0..=last.version))
+        let visibilities = SEARCHED.chunks(1).filter(|visibility| self.names.may_have(visibility[0]));
+        visibilities.map(move |visibility| self.namers_with(visibility, (key, last.log()), 0..=last.version))
     }
 
     /// Returns the slots of the entries that supersede a write to a shared key. A few may be held back.
     pub fn superseders<'a>(&'a self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
-        let namers = self.namers_on(SEARCHED, (key, write.log()), write.version..=u64::MAX);
+        let namers = self.namers_with(SEARCHED, (key, write.log()), write.version..=u64::MAX);
         let supersedes =
             move |slot: &EntrySlot| Contribution::read(self.value(*slot)).is_some_and(|it| it.supersedes(&write));
         namers.map(|(_, slot)| slot).filter(supersedes)
@@ -435,12 +436,12 @@ mod tests {
     #[test]
     fn they_match_a_list_in_the_order_of_arrival() {
         let (mut rng, mut names) = (Rng::from_seed(1), Names::new(&Limits::default()));
-        let (key, mut model) = (shared_hash(b"key"), Vec::<(Stamp, EntrySlot, Shelf)>::new());
+        let (key, mut model) = (shared_hash(b"key"), Vec::<(Stamp, EntrySlot, Visibility)>::new());
         let mut longest = 0;
         for _ in 0..5_000 {
             let mut draw = || {
-                let (owner, life) = (NodeId::from_u64(rng.below(3).into()), 8 * rng.below(2));
-                Stamp { owner, life, version: u64::from(rng.below(3)) << 40 | 1 }
+                let (owner, generation) = (NodeId::from_u64(rng.below(3).into()), 8 * rng.below(2));
+                Stamp { owner, life: generation, version: u64::from(rng.below(3)) << 40 | 1 }
             };
             let (write, others) = (draw(), [draw(), draw(), draw(), draw()]);
             let slot = EntrySlot::new(rng.below(12));
@@ -449,23 +450,27 @@ mod tests {
             if its_own.is_empty() {
                 for write in others {
                     names.insert(ListId::of_write(key, write), slot);
-                    its_own.push((write, slot, Shelf::Usual));
+                    its_own.push((write, slot, Visibility::Always));
                 }
-            } else if let Some(&shelf) = [Shelf::Usual, Shelf::Doomed, Shelf::None].get(rng.below(4) as usize) {
-                names.shelve(slot, shelf);
-                its_own.iter_mut().for_each(|name| name.2 = shelf);
+            } else if let Some(&visibility) =
+                [Visibility::Always, Visibility::UntilHidden, Visibility::Never].get(rng.below(4) as usize)
+            {
+                names.set_visibility(slot, visibility);
+                its_own.iter_mut().for_each(|name| name.2 = visibility);
             } else {
                 names.remove(slot);
                 its_own.clear();
             }
             model.extend(its_own);
             longest = longest.max(model.len());
-            names.shows_doomed = rng.below(2) == 0;
+            names.shows_compacted = rng.below(2) == 0;
 
-            let on = |shelf| model.iter().filter(move |name| (name.0, name.2) == (write, shelf)).map(|name| name.1);
-            let mut expected: Vec<_> = on(Shelf::Usual).collect();
-            if names.shows_doomed {
-                expected.extend(on(Shelf::Doomed));
+            let on = |visibility| {
+                model.iter().filter(move |name| (name.0, name.2) == (write, visibility)).map(|name| name.1)
+            };
+            let mut expected: Vec<_> = on(Visibility::Always).collect();
+            if names.shows_compacted {
+                expected.extend(on(Visibility::UntilHidden));
             }
             let (list, from) = (ListId::of_write(key, write), rng.below(50));
             let whole: Vec<_> = names.list_from(list, None).collect();
@@ -473,8 +478,9 @@ mod tests {
             if let Some(skipped) = whole.iter().position(|(at, _)| *at == from) {
                 assert_eq!(names.list_from(list, Some(from)).collect::<Vec<_>>(), whole[skipped..]);
             }
-            let versions = names.rest_from(names.first_from(list, Shelf::Usual)).map(|(_, name)| name.version.get());
-            let earlier = model.iter().filter(|name| name.2 == Shelf::Usual && write.covers(&name.0));
+            let versions =
+                names.rest_from(names.first_from(list, Visibility::Always)).map(|(_, name)| name.version.get());
+            let earlier = model.iter().filter(|name| name.2 == Visibility::Always && write.covers(&name.0));
             let mut expected: Vec<_> = earlier.map(|name| name.0.version).collect();
             expected.sort_unstable();
             assert!(versions.eq(expected.into_iter().rev()) && names.len == model.len());

@@ -21,15 +21,15 @@ pub const FEW: usize = 8;
 /// Marks the first entry of a list in [`Sibling::previous`]. No slot is that high.
 const FIRST: u32 = 1 << 31;
 
-/// A reason for which an entry is set [aside](super::inactive). Several may apply.
+/// A reason for which an entry is [excluded](super::inactive). Several may apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Aside {
-    /// The entry or its log is [doomed](super::hidden). It counts until all doomed entries are hidden.
-    Doomed = 1,
+pub enum Exclusion {
+    /// The entry or its log is [compacted](super::hidden). It counts until all compacted entries are hidden.
+    Compacted = 1,
     /// It is [held back](Store::is_held_back). It overwrites and removes nothing yet, so its [names](super::names) wait too.
     HeldBack = 2,
-    /// It has [lapsed](crate::state::disk::estimates).
-    Lapsed = 4,
+    /// It [seems expired](crate::state::disk::estimates).
+    SeemsExpired = 4,
 }
 
 /// The properties by which the entries of a shared key are selected.
@@ -40,8 +40,8 @@ pub struct Shape {
     flags: u8,
     /// Separates the entries that are [unset](super::inactive) from later ones of the same shape.
     pub(super) group: u8,
-    /// One bit for each reason for which the entries are set [aside](super::inactive).
-    pub(super) aside: u8,
+    /// One bit for each reason for which the entries are [excluded](super::inactive).
+    pub(super) exclusions: u8,
 }
 
 impl Shape {
@@ -64,7 +64,7 @@ impl Shape {
             | (u8::from(contribution.head.rule == MergeRule::Latest) * Self::CLOCK)
             | (u8::from(contribution.head.leaves_rule_open) * Self::OPEN)
             | (u8::from(kind == LogKind::Totals) * Self::TOTALS);
-        Self { rule, flags, group: if contribution.head.retracts { OVERWRITTEN } else { 0 }, aside: 0 }
+        Self { rule, flags, group: if contribution.head.retracts { OVERWRITTEN } else { 0 }, exclusions: 0 }
     }
 
     /// Whether the entry sets or unsets its key. Otherwise it is a retraction, a tombstone or malformed.
@@ -72,12 +72,12 @@ impl Shape {
         self.flags & Self::MAY_COUNT != 0
     }
 
-    /// Whether the entry [may count](Self::may_count), and is not known to be overwritten, held back or lapsed.
+    /// Whether the entry [may count](Self::may_count), and is not known to be overwritten or held back, or to seem expired.
     pub(super) const fn is_left(self) -> bool {
         self.may_count()
             && self.group != OVERWRITTEN
-            && !self.is_aside(Aside::HeldBack)
-            && !self.is_aside(Aside::Lapsed)
+            && !self.is_excluded(Exclusion::HeldBack)
+            && !self.is_excluded(Exclusion::SeemsExpired)
     }
 
     /// Whether the entry has a value. Otherwise it may be an unset.
@@ -117,8 +117,8 @@ impl Shape {
         self.rule.map_or(self.may_count() && self.has_clock(), MergeRule::replaces)
     }
 
-    pub const fn is_aside(self, reason: Aside) -> bool {
-        self.aside & reason as u8 != 0
+    pub const fn is_excluded(self, reason: Exclusion) -> bool {
+        self.exclusions & reason as u8 != 0
     }
 
     pub const fn has_stamps(self) -> bool {
@@ -137,7 +137,7 @@ impl Shape {
 
     /// Returns a number that orders the lists of a key.
     pub(super) fn rank(self) -> u32 {
-        u32::from_le_bytes([self.rule.map_or(0, |rule| rule as u8 + 1), self.flags, self.group, self.aside])
+        u32::from_le_bytes([self.rule.map_or(0, |rule| rule as u8 + 1), self.flags, self.group, self.exclusions])
     }
 }
 
@@ -375,7 +375,7 @@ impl Store {
         is_later: impl Fn(Time) -> bool + Copy + 'a,
     ) -> impl Iterator<Item = impl Iterator<Item = (EntrySlot, Time)> + 'a> + 'a {
         let lists = self.lists(shared_hash(key), key);
-        let shown = lists.filter(|(_, shape)| !self.hides(*shape) && !shape.is_aside(Aside::HeldBack));
+        let shown = lists.filter(|(_, shape)| !self.hides(*shape) && !shape.is_excluded(Exclusion::HeldBack));
         shown.filter(move |(first, shape)| shape.has_clock() && is_wanted(*first, *shape)).map(move |(first, _)| {
             let slots = self.times.iter_from(first, move |slot| is_later(self.records.time_of(slot)));
             slots.inspect(|_| self.touch(1)).map(|slot| (slot, self.records.time_of(slot)))

@@ -31,7 +31,7 @@ impl Store {
     }
 
     /// Replaces an entry by a later write to the same key, and returns the slot of the new entry. If the old entry has
-    /// settled, it stays in its slot as a [ghost](EntryStage::Superseded). If no slot is free, a ghost is evicted.
+    /// settled, it stays in its slot as a [stub](EntryStage::Superseded). If no slot is free, a stub is evicted.
     ///
     /// # Errors
     /// If there is no room. Nothing has changed then.
@@ -105,8 +105,8 @@ impl Store {
             0 => {
                 // No slot is free. There are more slots than entries, so some slot keeps only the hash of a replaced
                 // entry.
-                let ghost = self.ghosts.pop().expect("there are more slots than entries that may be held");
-                self.release_ghost(ghost);
+                let stub = self.stubs.pop().expect("there are more slots than entries that may be held");
+                self.release_stub(stub);
                 self.take_slot()
             }
             free => {
@@ -125,7 +125,7 @@ impl Store {
     }
 
     /// Removes the key and the value of an entry. A settled entry stays in its slot as a
-    /// [ghost](EntryStage::Superseded). Returns whether it does.
+    /// [stub](EntryStage::Superseded). Returns whether it does.
     pub fn supersede(&mut self, slot: EntrySlot) -> bool {
         let (shared, extra) = self.counts_of(slot, |other| other != slot);
         self.shared_count = self.shared_count.saturating_sub(shared);
@@ -135,13 +135,13 @@ impl Store {
         }
         let records = &self.records;
         self.key_index.remove_slot(records.entry_hash(slot), slot, |other| records.entry_hash(other));
-        let (is_ghost, text) = self.retire(slot);
+        let (is_stub, text) = self.retire(slot);
         self.records.arena.remove(text);
-        is_ghost
+        is_stub
     }
 
     /// Unlinks an entry that is removed or replaced. The caller must update the key index and free the bytes in the
-    /// arena. Returns whether a [ghost](EntryStage::Superseded) stays in the slot, and the offset of these bytes.
+    /// arena. Returns whether a [stub](EntryStage::Superseded) stays in the slot, and the offset of these bytes.
     fn retire(&mut self, slot: EntrySlot) -> (bool, u32) {
         debug_assert!(self.get(slot).is_held(), "an entry is superseded or removed only once");
         self.release_targets(slot);
@@ -150,15 +150,15 @@ impl Store {
         self.take_out(slot);
         let entry = &mut self.records.entries[slot.index()];
         let (stage, log, text) = (entry.stage(), entry.log(), entry.text_offset);
-        let is_ghost = stage == EntryStage::Settled;
-        if is_ghost {
+        let is_stub = stage == EntryStage::Settled;
+        if is_stub {
             entry.set_stage(EntryStage::Superseded);
-            self.records.logs[log.index()].ghosts += 1;
-            self.ghosts.insert(slot);
+            self.records.logs[log.index()].stubs += 1;
+            self.stubs.insert(slot);
         } else {
             self.free_slot(slot);
         }
-        (is_ghost, text)
+        (is_stub, text)
     }
 
     /// Takes an entry out of its log, the lists of its shared key, and all sets and counts of held entries.
@@ -168,7 +168,7 @@ impl Store {
         self.unlink(slot);
         self.unindex_contribution(slot);
         self.count_arriving(slot, usize::saturating_sub);
-        for set in [&mut self.held, &mut self.removals, &mut self.hidden.doomed_entries] {
+        for set in [&mut self.held, &mut self.removals, &mut self.hidden.compacted_entries] {
             set.remove(slot);
         }
         self.held_count -= 1;
@@ -184,7 +184,7 @@ impl Store {
                 Used { entries: self.reserved.entries + 1, bytes: self.reserved.bytes + self.stored_len(slot) };
         }
         if self.supersede(slot) {
-            self.release_ghost(slot);
+            self.release_stub(slot);
         }
     }
 
@@ -201,12 +201,12 @@ impl Store {
     }
 
     /// Frees the slot of a replaced entry that was kept only for its hash, and removes the hash from the fingerprint.
-    pub fn release_ghost(&mut self, slot: EntrySlot) {
+    pub fn release_stub(&mut self, slot: EntrySlot) {
         debug_assert_eq!(self.records.entries[slot.index()].stage(), EntryStage::Superseded);
         self.update_sums(slot, u64::wrapping_sub);
         let log = self.records.entries[slot.index()].log();
-        self.records.logs[log.index()].ghosts -= 1;
-        self.ghosts.remove(slot);
+        self.records.logs[log.index()].stubs -= 1;
+        self.stubs.remove(slot);
         self.free_slot(slot);
     }
 

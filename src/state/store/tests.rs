@@ -36,7 +36,7 @@ struct Model {
     entries: BTreeMap<u64, Held>,
     /// The slots of superseded entries that still count in the fingerprint. For each one: the hash of the entry, and
     /// whether the entry was durable.
-    ghosts: BTreeMap<EntrySlot, (u64, bool)>,
+    stubs: BTreeMap<EntrySlot, (u64, bool)>,
     /// The version of the first entry that gossip rounds still send.
     first_to_gossip: Option<u64>,
 }
@@ -44,7 +44,7 @@ struct Model {
 impl Model {
     fn sum(&self) -> u64 {
         let settled = self.entries.values().filter(|held| held.settled).map(|held| (held.check, held.nature.durable));
-        let counted = settled.chain(self.ghosts.values().copied()).filter(|(_, durable)| *durable || self.owner_is_up);
+        let counted = settled.chain(self.stubs.values().copied()).filter(|(_, durable)| *durable || self.owner_is_up);
         counted.fold(0, |sum, (check, _)| sum.wrapping_add(check))
     }
 
@@ -110,7 +110,7 @@ impl Both {
                     self.store.remove(held.slot);
                 }
             }
-            12 => self.release_ghost(),
+            12 => self.release_stub(),
             13 => {
                 let ids: Vec<_> = self.logs.keys().copied().collect();
                 let Some(id) = self.one_of(&ids) else { return };
@@ -129,7 +129,7 @@ impl Both {
         let owner = NodeId::from_u64(u64::from(self.dice.below(OWNERS)) * (1 << 56) + 7);
         let id = (owner, 1 + self.dice.below(3));
         match self.logs.get(&id) {
-            Some(log) if log.entries.is_empty() && log.ghosts.is_empty() => {
+            Some(log) if log.entries.is_empty() && log.stubs.is_empty() => {
                 self.store.release_log(log.at);
                 self.logs.remove(&id);
             }
@@ -183,7 +183,7 @@ impl Both {
     fn put(&mut self, id: (NodeId, u32), draft: &Draft<'_>, key: &'static [u8], by: Option<((NodeId, u32), u64)>) {
         let other = by.map(|(id, version)| &self.logs[&id].entries[&version]);
         let (held, bytes) = (self.held() - other.iter().len(), self.bytes() - other.map_or(0, Held::len));
-        let slots_taken = self.held() + self.logs.values().map(|log| log.ghosts.len()).sum::<usize>();
+        let slots_taken = self.held() + self.logs.values().map(|log| log.stubs.len()).sum::<usize>();
         let kept = by.is_none() || other.is_some_and(|other| other.settled);
         let (log, born) = (self.logs[&id].at, Born::ago(Instant::ZERO, Span::ZERO));
         let stored = match other {
@@ -216,9 +216,9 @@ impl Both {
     fn remove_pushed_out(&mut self, to: EntrySlot) {
         let mut gone = 0;
         for log in self.logs.values_mut() {
-            let before = log.ghosts.len();
-            log.ghosts.retain(|slot, _| *slot != to);
-            gone += before - log.ghosts.len();
+            let before = log.stubs.len();
+            log.stubs.retain(|slot, _| *slot != to);
+            gone += before - log.stubs.len();
         }
         assert_eq!(gone, 1);
         self.pushed_out += 1;
@@ -226,7 +226,7 @@ impl Both {
 
     fn supersede(&mut self, id: (NodeId, u32), version: u64) {
         let held = &self.logs[&id].entries[&version];
-        assert_eq!(self.store.supersede(held.slot), held.settled, "only a settled entry leaves a ghost");
+        assert_eq!(self.store.supersede(held.slot), held.settled, "only a settled entry leaves a stub");
         self.supersede_in_model(id, version);
     }
 
@@ -234,16 +234,15 @@ impl Both {
         let log = self.logs.get_mut(&id).expect("held");
         let held = log.take(version);
         if held.settled {
-            log.ghosts.insert(held.slot, (held.check, held.nature.durable));
+            log.stubs.insert(held.slot, (held.check, held.nature.durable));
         }
     }
 
-    fn release_ghost(&mut self) {
-        let ghosts: Vec<_> =
-            self.logs.iter().flat_map(|(id, log)| log.ghosts.keys().map(|slot| (*id, *slot))).collect();
-        if let Some((id, slot)) = self.one_of(&ghosts) {
-            self.store.release_ghost(slot);
-            self.logs.get_mut(&id).expect("one of them").ghosts.remove(&slot);
+    fn release_stub(&mut self) {
+        let stubs: Vec<_> = self.logs.iter().flat_map(|(id, log)| log.stubs.keys().map(|slot| (*id, *slot))).collect();
+        if let Some((id, slot)) = self.one_of(&stubs) {
+            self.store.release_stub(slot);
+            self.logs.get_mut(&id).expect("one of them").stubs.remove(&slot);
         }
     }
 
@@ -307,7 +306,7 @@ impl Both {
     fn check_log(&self, owner: NodeId, log: &Model) {
         let store = &self.store;
         let record = store.log(log.at);
-        assert_eq!((record.is_empty(), record.ghosts as usize), (log.entries.is_empty(), log.ghosts.len()));
+        assert_eq!((record.is_empty(), record.stubs as usize), (log.entries.is_empty(), log.stubs.len()));
         assert_eq!(record.sum(), log.sum());
         for (version, held) in &log.entries {
             assert_eq!(store.key_value(held.slot), (held.key, &held.value[..]));
@@ -346,7 +345,7 @@ fn matches_a_plain_model() {
         pushed_out += both.pushed_out;
         refused = [refused[0] + both.refused[0], refused[1] + both.refused[1]];
     }
-    println!("{pushed_out} ghosts pushed out, refused {refused:?}");
+    println!("{pushed_out} stubs pushed out, refused {refused:?}");
     assert!(pushed_out > 0 && refused[0] > 0 && refused[1] > 0, "each end is reached");
 }
 
@@ -357,14 +356,14 @@ fn only_a_full_store_refuses_writes() {
     let (mut dice, mut store) = (Rng::from_seed(9), Store::new(&limits));
     let owner = NodeId::from_u64(5);
     let log = store.add_log(owner, 1, Instant::ZERO).expect("the first");
-    let mut ghosts = VecDeque::new();
+    let mut stubs = VecDeque::new();
     let (value, mut full) = ([0x5a; 1_024], 0_u32);
     for version in 1..=u64::from(writes) {
         let key = dice.below(8_000).to_le_bytes();
         if let Some(slot) = store.find(owner, &key)
             && store.supersede(slot)
         {
-            ghosts.push_back(slot);
+            stubs.push_back(slot);
         }
         // Long and short values alternate in phases, so that the free pieces of the buffer for keys and values have
         // many sizes.
@@ -380,10 +379,10 @@ fn only_a_full_store_refuses_writes() {
             full += u32::from(room.is_err());
             inserted.into_iter().for_each(|slot| store.settle(slot));
         }
-        // Some ghosts are released early, others only when a new entry needs their slots.
+        // Some stubs are released early, others only when a new entry needs their slots.
         if dice.below(2) == 0 {
-            let ghost = ghosts.pop_front().filter(|slot| store.get(*slot).stage() == EntryStage::Superseded);
-            ghost.into_iter().for_each(|slot| store.release_ghost(slot));
+            let stub = stubs.pop_front().filter(|slot| store.get(*slot).stage() == EntryStage::Superseded);
+            stub.into_iter().for_each(|slot| store.release_stub(slot));
         }
     }
     println!("{writes} writes, {full} of them found it full");

@@ -241,15 +241,15 @@ fn holds_all(keys: Reader<'_>, members: &Members, writes: &[Stamp]) -> bool {
 /// finds no difference. The page, even an empty one, tells it that these versions are not missing.
 fn follow_up(cx: &mut Context, store: &Store, sender: Sender, reply: Reply) {
     cx.counters.late_answers += u64::from(reply == Reply::Late);
-    let Reply::Lacks { write: Stamp { owner, life, version }, complete, root } = reply else { return };
-    let Some(log) = store.find_log(owner, life).filter(|log| store.log(*log).complete >= version) else { return };
+    let Reply::Lacks { write: Stamp { owner, life: generation, version }, complete, root } = reply else { return };
+    let Some(log) = store.find_log(owner, generation).filter(|log| store.log(*log).complete >= version) else { return };
     // Unsettled entries are still spreading by gossip, so wait until the last one has settled.
     let has_settled =
         |upto| store.last_up_to(log, upto).is_none_or(|slot| store.get(slot).stage() == EntryStage::Settled);
     // While other logs are written, the fingerprints may never be equal. A write of this one shows the gap by itself.
     let are_others_busy = || store.settling_count() > 0 && has_settled(store.log(log).complete);
     if (root == store.root() || are_others_busy()) && has_settled(version) {
-        answer(cx, sender, Message::StateReply { want: StateWant { owner, life, after: complete } });
+        answer(cx, sender, Message::StateReply { want: StateWant { owner, life: generation, after: complete } });
     }
 }
 

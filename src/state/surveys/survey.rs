@@ -224,10 +224,19 @@ impl Survey {
         of: u32,
         settle: Span,
     ) -> Option<Coverage> {
-        let SurveyRequest { write: Stamp { owner, life, version }, sent, is_running, .. } = self.request?;
+        let SurveyRequest { write: Stamp { owner, life: generation, version }, sent, is_running, .. } = self.request?;
         let held = others.filter(|slot| self.has_confirmed(*slot)).count() as u32 + u32::from(own == Status::Confirmed);
         debug_assert!(held <= of);
-        Some(Coverage { owner, life, version, held, of, asked: sent, running: is_running && held < of, settle })
+        Some(Coverage {
+            owner,
+            life: generation,
+            version,
+            held,
+            of,
+            asked: sent,
+            running: is_running && held < of,
+            settle,
+        })
     }
 
     /// Returns the logs that the members should hold, each up to a version.
