@@ -14,7 +14,7 @@ use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::chores::{Chore, Chores};
-use crate::state::keys::write::Room;
+use crate::state::keys::write::{NewEntry, Room};
 use crate::state::repair::missing_versions::Gaps;
 use crate::state::spread::gossip::Gossip;
 use crate::state::store::{Budget, LogKind, Stop, Store, Tour};
@@ -67,7 +67,7 @@ impl States {
         let nature = Nature { class: Class::Urgent, durable: false, shared: false, removed: false };
         let log = self.own_log(cx, members)?;
         // Exceed the write limits if necessary: the store may be full because a fold waits for the removed member.
-        self.append(cx, members, log, (key, &[]), (nature, Some(TTL)), Room::ToHold)
+        self.append(cx, members, log, NewEntry { key, value: &[], nature, ttl: Some(TTL) }, Room::ToHold)
     }
 
     /// Passes the announcement in a received entry on to the node, if it is one.

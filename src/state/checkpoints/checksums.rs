@@ -71,7 +71,9 @@ impl<'a> Reader<'a> {
             budget.spend(1);
             let Some(part) = self.decoded(slot).filter(|part| part.key == unset.key) else { continue };
             budget.spend(Budget::CHANGE * part.named_stamps().count() as u32);
-            part.targets().filter(|target| is_merged(&target.stamp)).for_each(|target| shares.add(target));
+            for target in part.targets().filter(|target| is_merged(&target.stamp)) {
+                shares.add(target);
+            }
             if shares.make_up(checksum) {
                 return Some(total.slot);
             }
@@ -118,7 +120,9 @@ impl<'a> UnsetsOfTotals<'a> {
         // An absent member may lack a late unset, and name its targets in another one. So they count as changed.
         if self.cx.life.has_caught_up() && keys.store.get(slot).born.age(self.cx.now()) >= self.members.settle_time() {
             let logs = unset.named_stamps().filter_map(|named| keys.store.find_log(named.owner, named.life));
-            logs.for_each(|log| folds.changes.set(log, self.cx.now()));
+            for log in logs {
+                folds.changes.set(log, self.cx.now());
+            }
         }
     }
 

@@ -84,6 +84,12 @@ impl Installer {
         let is_own = || store.writer_of(log).is_some_and(|writer| writer.boot == self.boot);
         line.map(|line| line.upto.version).or_else(|| (!self.trusts || is_own()).then_some(0))
     }
+
+    /// Whether a checkpoint replaces a write without containing it.
+    pub fn loses(self, store: &Store, new: &Checkpoint, write: Stamp) -> bool {
+        let line = new.line_of(store, write.log());
+        self.lost_after(store, new, write.log(), line).is_some_and(|after| write.version > after)
+    }
 }
 
 /// The last checkpoint that has lost here against a concurrent one.
@@ -113,7 +119,9 @@ impl Dropped {
     fn push(&mut self, key: &[u8], writer: Option<NodeId>) {
         let record = [&writer.map_or(0, NodeId::as_u64).to_le_bytes()[..], &[key.len() as u8], key];
         if record.iter().map(|part| part.len()).sum::<usize>() <= self.records.capacity() - self.records.len() {
-            record.iter().for_each(|part| self.records.extend_from_slice(part));
+            for part in record {
+                self.records.extend_from_slice(part);
+            }
         } else {
             self.unnamed += 1;
         }
@@ -159,8 +167,8 @@ impl Dropped {
         counters.state_writes_dropped += 1;
     }
 
-    /// Tells the program that the write in a slot is lost, unless another one has overwritten it anyway, or is later under the rule `Latest`. That does
-    /// not count if `is_lost` says that the other one goes too.
+    /// Tells the program that the write in a slot is lost, unless another write would hide it anyway. `is_lost` says
+    /// whether that other write goes too.
     pub(crate) fn report_unless_overwritten(
         &mut self,
         counters: &mut Counters,
@@ -169,15 +177,7 @@ impl Dropped {
         is_lost: impl Fn(Stamp) -> bool,
     ) {
         let entry = keys.store.get(slot);
-        let is_replaced = |held: &Held<'_>| keys.superseders_of(held).take(FEW).any(|other| !is_lost(other.stamp));
-        let is_beaten = |held: &Held<'_>| {
-            let is_later = |other: Held<'_>| (other.head.clock, other.stamp) > (held.head.clock, held.stamp);
-            let mut timed = keys.each_counting(keys.store.key(slot), Shape::has_clock).take(FEW);
-            held.head.rule == MergeRule::Latest && timed.any(|other| is_later(other) && !is_lost(other.stamp))
-        };
-        // The removals in a set count even after an unset.
-        let is_overwritten =
-            keys.decoded(slot).is_some_and(|held| !is_set(&held) && (is_replaced(&held) || is_beaten(&held)));
+        let is_overwritten = keys.decoded(slot).is_some_and(|held| is_hidden_by_survivor(keys, &held, is_lost));
         if entry.is_shared() && !entry.is_tombstone() && !keys.store.is_held_back(slot) && !is_overwritten {
             self.report(counters, keys, slot);
         }
@@ -222,6 +222,21 @@ impl Dropped {
             self.report(counters, keys, slot);
         }
     }
+}
+
+/// Whether a write that is not lost has overwritten a contribution, or is later under the rule `Latest`.
+fn is_hidden_by_survivor(keys: Reader<'_>, held: &Held<'_>, is_lost: impl Fn(Stamp) -> bool) -> bool {
+    // The removals in a set count even after an unset.
+    if is_set(held) {
+        return false;
+    }
+    if keys.superseders_of(held).take(FEW).any(|other| !is_lost(other.stamp)) {
+        return true;
+    }
+    let time = (held.head.clock, held.stamp);
+    let mut timed = keys.each_counting(held.key, Shape::has_clock).take(FEW);
+    held.head.rule == MergeRule::Latest
+        && timed.any(|other| (other.head.clock, other.stamp) > time && !is_lost(other.stamp))
 }
 
 #[cfg(test)]

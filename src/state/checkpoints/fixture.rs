@@ -72,7 +72,9 @@ impl Keys {
     pub fn write_log(&mut self, era: u32, additions: impl IntoIterator<Item = (u8, i64)>) -> LogSlot {
         let hash = u64::from(self.store.log_count() + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let log = self.add_log(LogId::of_writer(LogKind::Totals, era, hash));
-        additions.into_iter().for_each(|(key, amount)| self.add(log, key, amount));
+        for (key, amount) in additions {
+            self.add(log, key, amount);
+        }
         log
     }
 
@@ -89,7 +91,7 @@ impl Keys {
         let mut maker = Maker::new(checkpoint_of(era), Instant::ZERO, marks);
         let (log, mut buf) = (self.add_log(checkpoint_of(era)), vec![0; Store::entry_len_max(&self.limits)]);
         while let Next::Entry { key, len, nature } =
-            finish(|budget| maker.next(self.logs(), (marks, ranks), budget, &mut buf))
+            finish(|budget| maker.next(self.logs(), marks, ranks, budget, &mut buf))
         {
             self.append(log, key, &buf[..len], nature);
         }

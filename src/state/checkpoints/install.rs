@@ -1,5 +1,5 @@
-//! Installs a complete [checkpoint](super). It counts from one moment, at which the logs that it replaces are hidden.
-//! Marking these before, and removing them afterwards, is a [job](crate::state::jobs).
+//! Installs a complete [checkpoint](super). It counts from one moment, the *switch*, at which the logs that it replaces are
+//! hidden. Marking these before, and removing them afterwards, is a [job](crate::state::jobs) with five [stages](Stage).
 //!
 //! No snapshot ends meanwhile. So after a power cut, the node installs the checkpoint again, and reports again.
 
@@ -10,12 +10,16 @@ use super::need::Change;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::Members;
-use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::manifest::Checkpoint;
 use crate::state::manifest::{Ancestry, replaces};
 use crate::state::shared::overwriting::is_total;
-use crate::state::store::{Budget, EntryStage, LogId, LogKind, Stamp, Stop, Tour};
+use crate::state::shared::values::Held;
+use crate::state::store::{Budget, EntryStage, LogId, LogKind, Stop, Tour};
+use crate::state::{Reader, States};
+
+/// The cost of one search in the longest manifest.
+const MANIFEST_SEARCH: u32 = 2 * Budget::CHANGE;
 
 /// The installation of a checkpoint.
 #[derive(Clone, Copy, Debug)]
@@ -29,13 +33,15 @@ pub(super) struct Install {
     stage: Stage,
 }
 
+/// The stages of an installation, in their order.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
     /// Reports the unsets that were too late for the former checkpoint. The new one may count them as applied.
     Report,
     /// Finds out whether the new checkpoint contains the former one.
     Compare(Ancestry),
-    /// Reports the writes that are lost, and marks the logs and entries that the checkpoint replaces.
+    /// Reports the writes that are lost, and marks the logs and entries that the checkpoint replaces as compacted. Ends
+    /// with the switch.
     Mark(Tour, LogPlan),
     /// Removes all that is compacted.
     Sweep,
@@ -43,9 +49,11 @@ enum Stage {
     Review(EntrySlot),
 }
 
-/// The work for the entries of one log, before the checkpoint counts.
+/// The effect of the new checkpoint on one log.
 #[derive(Clone, Copy, Debug, Default)]
 struct LogPlan {
+    /// Whether the checkpoint replaces the whole log.
+    is_replaced: bool,
     /// The version up to which the checkpoint includes entries that have targets or go by themselves.
     folded_upto: u64,
     /// The version after which the writes are lost, if any are.
@@ -54,6 +62,47 @@ struct LogPlan {
     reads_all: bool,
     /// Whether the log stays, and may have unsets that cancel totals of the checkpoint.
     may_cancel: bool,
+}
+
+impl LogPlan {
+    fn new(keys: Reader<'_>, install: &Install, id: LogId) -> Self {
+        let line = install.new.line_of(keys.store, id);
+        let is_replaced = replaces(&install.new, id, line);
+        // A log of values takes its entries along, and the values that these have overwritten must not count again.
+        let releases_values = is_replaced && id.kind() == LogKind::Values;
+        // A log under a member's name stays, so the totals that were merged from it go one by one.
+        let loses_single_totals = id.kind() == LogKind::Named;
+        let folded_upto = match line {
+            Some(line) if releases_values || loses_single_totals => line.upto.version,
+            Some(_) | None => 0,
+        };
+        // Two rivals may differ in any key, and their source logs are gone. So report the keys of both.
+        let is_rival = install.is_rival && (keys.installed.is(id) || id == install.new.id);
+        let lost_after = if is_rival { Some(0) } else { install.me.lost_after(keys.store, &install.new, id, line) };
+        Self {
+            is_replaced,
+            folded_upto,
+            lost_after,
+            reads_all: folded_upto > 0 || releases_values,
+            may_cancel: !is_replaced && id.kind() == LogKind::Totals,
+        }
+    }
+
+    /// Returns the version after which the entries of the log need a visit, if any do. In a log of totals all do: each is
+    /// excluded from searches if the log goes, and may cancel a total if it stays.
+    fn visits_after(&self, kind: LogKind) -> Option<u64> {
+        if self.reads_all || kind == LogKind::Totals { Some(0) } else { self.lost_after }
+    }
+
+    /// Whether the write with this version is lost.
+    fn loses(&self, version: u64) -> bool {
+        self.lost_after.is_some_and(|after| version > after)
+    }
+
+    /// Whether the checkpoint includes an entry that needs care. Of a log under a member's name, it includes only totals.
+    fn has_folded(&self, held: &Held<'_>) -> bool {
+        held.stamp.version <= self.folded_upto && (held.stamp.log().kind() != LogKind::Named || is_total(held))
+    }
 }
 
 impl States {
@@ -66,8 +115,10 @@ impl States {
         let Some(new) = Checkpoint::in_log(&self.store, log) else { return };
         let folds = &mut self.folds;
         if let Some(present) = &folds.install {
-            let is_best = folds.next_install.into_iter().chain([present.new.id]).all(|other| id.outranks(other));
-            folds.next_install = if is_best { Some(id) } else { folds.next_install };
+            // One is installed at a time. Only the highest one waits, since it replaces the others.
+            if id.outranks(present.new.id) && folds.next_install.is_none_or(|waiting| id.outranks(waiting)) {
+                folds.next_install = Some(id);
+            }
             return;
         }
         if let Job::Make(_, draft) = core::mem::take(&mut folds.job) {
@@ -84,213 +135,230 @@ impl States {
 
     /// Takes the next steps of the installation, if there is one.
     pub(crate) fn continue_install(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
-        while let Some(mut install) = self.folds.install.filter(|_| budget.left() > 0) {
-            let next = self.install_step(cx, members, &mut install, budget);
-            self.folds.install = next.map(|stage| Install { stage, ..install });
-            if next.is_none() {
-                self.note_need(cx, members, Change::Other);
-                let waiting = self.folds.next_install.take();
-                if let Some(log) =
-                    waiting.and_then(|LogId { owner, generation }| self.store.find_log(owner, generation))
-                {
-                    self.install_if_complete(cx, log);
-                }
+        while budget.left() > 0
+            && let Some(install) = self.folds.install
+        {
+            self.folds.install = InstallSteps { states: self, cx, members, install }.advance(budget);
+            if self.folds.install.is_some() {
+                continue;
+            }
+            self.note_need(cx, members, Change::Other);
+            if let Some(waiting) = self.folds.next_install.take()
+                && let Some(log) = self.store.find_log(waiting.owner, waiting.generation)
+            {
+                self.install_if_complete(cx, log);
             }
         }
     }
+}
 
-    /// Works until the budget is spent or the stage ends. Returns the stage to continue with.
-    fn install_step(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        install: &mut Install,
-        budget: &mut Budget,
-    ) -> Option<Stage> {
-        Some(match install.stage {
-            Stage::Report => match UnsetsOfTotals::new(self, cx, members).report_late_unsets(budget) {
-                Some(()) => Stage::Compare(Ancestry::default()),
-                None => Stage::Report,
-            },
-            Stage::Compare(mut ancestry) => {
-                if let Some(former) = self.installed.get().filter(|_| install.me.doubts_former()) {
-                    let Some(is_contained) = ancestry.step(&self.store, &former, &install.new, budget) else {
-                        return Some(Stage::Compare(ancestry));
-                    };
-                    install.is_rival = !is_contained;
-                }
-                Stage::Mark(Tour::default(), LogPlan::default())
-            }
-            Stage::Mark(mut tour, mut plan) => {
-                if self.mark_replaced(cx, install, (&mut tour, &mut plan), budget).is_none() {
-                    return Some(Stage::Mark(tour, plan));
-                }
-                self.switch_to(cx, install);
-                Stage::Sweep
-            }
-            Stage::Sweep => {
-                self.sweep_logs(cx, budget);
-                while let Some(slot) = self.store.first_compacted_from(EntrySlot::FIRST).filter(|_| budget.take(0)) {
-                    budget.spend_on(&self.store, slot);
-                    if !install.is_expected {
-                        self.report_change(cx, slot, true);
-                    }
-                    self.drop_obsolete(cx, slot);
-                }
-                if budget.left() == 0 {
-                    return Some(install.stage);
-                }
-                self.store.end_compaction();
-                Stage::Review(EntrySlot::FIRST)
-            }
-            Stage::Review(from) => Stage::Review(self.review_entries(cx, members, install, from, budget)?),
-        })
+/// Carries out the stages of an installation.
+struct InstallSteps<'a> {
+    states: &'a mut States,
+    cx: &'a mut Context,
+    members: &'a Members,
+    install: Install,
+}
+
+impl InstallSteps<'_> {
+    /// Works until the budget is spent or the stage ends. Returns the installation, unless it has ended.
+    fn advance(mut self, budget: &mut Budget) -> Option<Install> {
+        let stage = match self.install.stage {
+            Stage::Report => self.report(budget),
+            Stage::Compare(ancestry) => self.compare(ancestry, budget),
+            Stage::Mark(tour, plan) => self.mark(tour, plan, budget),
+            Stage::Sweep => self.sweep(budget),
+            Stage::Review(from) => self.review(from, budget)?,
+        };
+        Some(Install { stage, ..self.install })
     }
 
-    /// Reports the writes that the checkpoint replaces without containing them, and marks all that it replaces. That
-    /// includes the counters, maxima and minima that it has merged from logs under members' names. Also drops the writes
-    /// that merged entries had overwritten. Returns `Some` after the last log.
-    fn mark_replaced(
-        &mut self,
-        cx: &mut Context,
-        install: &Install,
-        (tour, plan): (&mut Tour, &mut LogPlan),
-        budget: &mut Budget,
-    ) -> Option<()> {
-        loop {
-            match tour.next(&self.store, budget)? {
-                Stop::Log(log) => {
-                    // This pays for one search in the longest manifest.
-                    budget.spend(2 * Budget::CHANGE);
-                    let (store, id) = (&self.store, self.store.log(log).id());
-                    let line = install.new.line_of(store, id);
-                    let is_replaced = replaces(&install.new, id, line);
-                    let is_rival = install.is_rival && (self.installed.is(id) || id == install.new.id);
-                    let has_folded = id.kind() == LogKind::Named || is_replaced && id.kind() == LogKind::Values;
-                    let folded_upto = line.filter(|_| has_folded).map_or(0, |line| line.upto.version);
-                    *plan = LogPlan {
-                        folded_upto,
-                        // Two rivals may differ in any key, and their source logs are gone. So report the keys of both.
-                        lost_after: if is_rival {
-                            Some(0)
-                        } else {
-                            install.me.lost_after(store, &install.new, id, line)
-                        },
-                        reads_all: folded_upto > 0 || is_replaced && id.kind() == LogKind::Values,
-                        may_cancel: !is_replaced && id.kind() == LogKind::Totals,
-                    };
-                    let visits_all = plan.reads_all || id.kind() == LogKind::Totals;
-                    if let Some(after) = if visits_all { Some(0) } else { plan.lost_after } {
-                        tour.enter(store, log, after);
+    fn report(&mut self, budget: &mut Budget) -> Stage {
+        match UnsetsOfTotals::new(self.states, self.cx, self.members).report_late_unsets(budget) {
+            Some(()) => Stage::Compare(Ancestry::default()),
+            None => Stage::Report,
+        }
+    }
+
+    fn compare(&mut self, mut ancestry: Ancestry, budget: &mut Budget) -> Stage {
+        if self.install.me.doubts_former()
+            && let Some(former) = self.states.installed.get()
+        {
+            let Some(is_contained) = ancestry.step(&self.states.store, &former, &self.install.new, budget) else {
+                return Stage::Compare(ancestry);
+            };
+            self.install.is_rival = !is_contained;
+        }
+        Stage::Mark(Tour::default(), LogPlan::default())
+    }
+
+    /// Visits the logs, and the entries that their plans name. `plan` is that of the log in which the tour is.
+    fn mark(&mut self, mut tour: Tour, mut plan: LogPlan, budget: &mut Budget) -> Stage {
+        while let Some(stop) = tour.next(&self.states.store, budget) {
+            match stop {
+                Stop::Log(log) => plan = self.mark_log(log, &mut tour, budget),
+                Stop::Entry(slot) if plan.may_cancel => cancel_total(self.states, &self.install.new, slot, budget),
+                Stop::Entry(slot) if self.states.store.get(slot).is_shared() => {
+                    if !self.mark_entry(slot, &plan, budget) {
+                        // The next step begins with this entry again.
+                        let entry = self.states.store.get(slot);
+                        tour.enter(&self.states.store, entry.log(), entry.version() - 1);
+                        break;
                     }
-                    if let Some(folded) = plan.lost_after {
-                        self.folds.dropped.report_floor(&mut cx.counters, store.log(log), folded);
-                    }
-                    if is_replaced {
-                        self.store.log_mut(log).is_writable = false;
-                        self.store.mark_log_compacted(log);
-                    }
-                }
-                Stop::Entry(slot) if plan.may_cancel => cancel_total(self, &install.new, slot, budget),
-                Stop::Entry(slot) if self.store.get(slot).is_shared() => {
-                    let (has_moved, stamp) = (self.store.exclude_if_compacted(slot), self.store.stamp_of(slot));
-                    let is_dropped = plan.lost_after.is_some_and(|after| stamp.version > after);
-                    if has_moved {
-                        budget.spend_on(&self.store, slot);
-                    }
-                    if !plan.reads_all && !is_dropped {
-                        budget.spend(Budget::SEARCH);
-                        continue;
-                    }
-                    budget.spend_on(&self.store, slot);
-                    let (is_named, held) = (stamp.log().kind() == LogKind::Named, self.reader().held_at(slot));
-                    let is_folded =
-                        stamp.version <= plan.folded_upto && held.is_some_and(|held| !is_named || is_total(&held));
-                    if is_folded && !Descent::drop_targets_within(self, cx, &[slot], None, budget) {
-                        tour.enter(&self.store, self.store.get(slot).log(), stamp.version - 1);
-                        return None;
-                    }
-                    if is_dropped {
-                        // The search in the manifest, for an entry that may have overwritten this one.
-                        budget.spend(2 * Budget::CHANGE);
-                        let (folds, keys) = self.folds_and_keys();
-                        let (store, new) = (keys.store, &install.new);
-                        // The tombstone of a total stands for an unset that may be forgotten.
-                        if store.get(slot).is_tombstone()
-                            && stamp.log().kind() == LogKind::Totals
-                            && plan.lost_after > Some(0)
-                        {
-                            folds.dropped.report(&mut cx.counters, keys, slot);
-                        }
-                        let kept_upto = |log| install.me.lost_after(store, new, log, new.line_of(store, log));
-                        let is_lost = |other: Stamp| kept_upto(other.log()).is_some_and(|upto| other.version > upto);
-                        folds.dropped.report_unless_overwritten(&mut cx.counters, keys, slot, is_lost);
-                    }
-                    if is_folded {
-                        self.store.set_compacted(slot, is_named);
-                    }
-                    // The switch may hide this entry. Its targets then count again.
-                    self.store.release_targets(slot);
                 }
                 Stop::Entry(_) | Stop::EndOfLog(_) => {}
-                Stop::End => return Some(()),
+                Stop::End => {
+                    self.switch();
+                    return Stage::Sweep;
+                }
             }
         }
+        Stage::Mark(tour, plan)
+    }
+
+    /// Plans the work on a log, leads the tour into it if necessary, and marks it if the checkpoint replaces it.
+    fn mark_log(&mut self, log: LogSlot, tour: &mut Tour, budget: &mut Budget) -> LogPlan {
+        budget.spend(MANIFEST_SEARCH);
+        let id = self.states.store.log(log).id();
+        let plan = LogPlan::new(self.states.reader(), &self.install, id);
+        let States { store, folds, .. } = self.states;
+        if let Some(after) = plan.visits_after(id.kind()) {
+            tour.enter(store, log, after);
+        }
+        if let Some(folded) = plan.lost_after {
+            folds.dropped.report_floor(&mut self.cx.counters, store.log(log), folded);
+        }
+        if plan.is_replaced {
+            store.log_mut(log).is_writable = false;
+            store.mark_log_compacted(log);
+        }
+        plan
+    }
+
+    /// Prepares an entry of a shared key for the switch. Returns `false` if a long [chain](crate::state::chains) of
+    /// overwritten writes has to go first.
+    fn mark_entry(&mut self, slot: EntrySlot, plan: &LogPlan, budget: &mut Budget) -> bool {
+        let store = &mut self.states.store;
+        if store.exclude_if_compacted(slot) {
+            budget.spend_on(store, slot);
+        }
+        let stamp = store.stamp_of(slot);
+        let is_lost = plan.loses(stamp.version);
+        if !plan.reads_all && !is_lost {
+            budget.spend(Budget::SEARCH);
+            return true;
+        }
+        budget.spend_on(store, slot);
+        let is_folded = self.states.reader().held_at(slot).is_some_and(|held| plan.has_folded(&held));
+        // The writes that a folded entry has overwritten would count again without it.
+        if is_folded && !Descent::drop_targets_within(self.states, self.cx, &[slot], None, budget) {
+            return false;
+        }
+        if is_lost {
+            self.report_lost(slot, plan, budget);
+        }
+        if is_folded {
+            // The entries of any other log are hidden with that log.
+            self.states.store.set_compacted(slot, stamp.log().kind() == LogKind::Named);
+        }
+        // The switch may hide this entry. Its targets then count again.
+        self.states.store.release_targets(slot);
+        true
+    }
+
+    /// Reports a write that the checkpoint replaces without containing it, unless a surviving write has overwritten it.
+    fn report_lost(&mut self, slot: EntrySlot, plan: &LogPlan, budget: &mut Budget) {
+        // The manifest tells whether the overwriting write survives.
+        budget.spend(MANIFEST_SEARCH);
+        let (folds, keys) = self.states.folds_and_keys();
+        let store = keys.store;
+        // The tombstone of a total stands for an unset that may be forgotten. If the leader had the beginning of the log,
+        // the checkpoint may have the amount that was unset.
+        let is_unset_total = store.get(slot).is_tombstone() && store.stamp_of(slot).log().kind() == LogKind::Totals;
+        let is_partly_folded = plan.lost_after.is_some_and(|after| after > 0);
+        if is_unset_total && is_partly_folded {
+            folds.dropped.report(&mut self.cx.counters, keys, slot);
+        }
+        folds.dropped.report_unless_overwritten(&mut self.cx.counters, keys, slot, |other| {
+            self.install.me.loses(store, &self.install.new, other)
+        });
     }
 
     /// Makes the checkpoint count in place of all that is compacted.
-    fn switch_to(&mut self, cx: &mut Context, install: &mut Install) {
-        let (new, former) = (install.new, self.installed.id());
-        let has_dropped_early = core::mem::take(&mut self.garbage.has_dropped_early);
-        let has_same_input = self.folds.has_confirmed(new.id) && new.seal.parent == former;
-        install.is_expected = has_same_input && !has_dropped_early && !self.folds.has_evicted;
-        self.garbage.changed_checkpoint = if install.is_expected { None } else { former };
-        if let (Some(former), true) = (former, install.is_rival) {
-            self.folds.dropped.note_rival(cx.now(), former);
+    fn switch(&mut self) {
+        let Self { states, cx, install, .. } = self;
+        let (new, former) = (install.new, states.installed.id());
+        let has_same_input = states.folds.has_confirmed(new.id) && new.seal.parent == former;
+        // Entries that have gone early to make room have changed values, which the checkpoint now changes back.
+        let has_made_room = core::mem::take(&mut states.garbage.has_dropped_early) || states.folds.has_evicted;
+        install.is_expected = has_same_input && !has_made_room;
+        states.garbage.changed_checkpoint = if install.is_expected { None } else { former };
+        if install.is_rival
+            && let Some(former) = former
+        {
+            states.folds.dropped.note_rival(cx.now(), former);
         }
         let was_cut_off = cx.life.stranding.was_in_minority(cx.now(), cx.params.down_retention);
-        self.folds.dropped.report_dropped_totals(cx, was_cut_off && !has_same_input);
-        self.installed.set(new);
-        self.store.note_installed(new.log);
-        self.store.hide_compacted();
-        self.folds.on_installed();
-        self.peer_check.restart(&self.store, cx.me.id);
+        states.folds.dropped.report_dropped_totals(cx, was_cut_off && !has_same_input);
+        states.installed.set(new);
+        states.store.note_installed(new.log);
+        states.store.hide_compacted();
+        states.folds.on_installed();
+        states.peer_check.restart(&states.store, cx.me.id);
     }
 
-    /// Rechecks the entries of shared keys from a slot on. Reports those that came too late for the checkpoint, emits
-    /// change events if it was unexpected, and schedules the removal of the writes that were unset.
-    /// Returns the slot at which to continue.
-    fn review_entries(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        install: &Install,
-        mut from: EntrySlot,
-        budget: &mut Budget,
-    ) -> Option<EntrySlot> {
-        while budget.take(1) {
-            let slot = self.store.first_held_from(from)?;
-            from = slot.next();
-            let Some(held) = self.reader().held_at(slot) else { continue };
-            let kind = held.stamp.log().kind();
-            let is_unset = kind == LogKind::Totals && held.has_stamps();
-            budget.spend(1);
-            if kind == LogKind::Values || is_unset {
-                budget.spend_on(&self.store, slot);
+    /// Removes the compacted logs, and then the compacted entries of the logs that stay.
+    fn sweep(&mut self, budget: &mut Budget) -> Stage {
+        self.states.sweep_logs(self.cx, budget);
+        while let Some(slot) = self.states.store.first_compacted_from(EntrySlot::FIRST)
+            && budget.take(0)
+        {
+            budget.spend_on(&self.states.store, slot);
+            if !self.install.is_expected {
+                self.states.report_change(self.cx, slot, true);
             }
-            let (folds, keys) = self.folds_and_keys();
-            folds.dropped.report_if_back(&mut cx.counters, keys, slot);
-            if is_unset {
-                UnsetsOfTotals::new(self, cx, members).note_if_late(slot);
-            }
-            if self.store.get(slot).log() == install.new.log && !install.is_expected {
-                budget.spend(Budget::SEARCH);
-                self.emit_changed(cx, slot, false);
-            }
-            if is_unset && self.store.get(slot).stage() == EntryStage::Settled {
-                self.schedule_obsolete_checks(cx, slot);
-            }
+            self.states.drop_obsolete(self.cx, slot);
         }
-        Some(from)
+        if budget.left() == 0 {
+            return Stage::Sweep;
+        }
+        self.states.store.end_compaction();
+        Stage::Review(EntrySlot::FIRST)
+    }
+
+    /// Rechecks the entries from a slot on. Returns `None` after the last one.
+    fn review(&mut self, mut from: EntrySlot, budget: &mut Budget) -> Option<Stage> {
+        while budget.take(1) {
+            let slot = self.states.store.first_held_from(from)?;
+            self.review_entry(slot, budget);
+            from = slot.next();
+        }
+        Some(Stage::Review(from))
+    }
+
+    /// Reports a contribution that has come back or is too late for the checkpoint, emits the change of a total if the
+    /// checkpoint was unexpected, and schedules the removal of the writes that an unset names.
+    fn review_entry(&mut self, slot: EntrySlot, budget: &mut Budget) {
+        let Self { states, cx, members, install } = self;
+        let Some(held) = states.reader().held_at(slot) else { return };
+        let kind = held.stamp.log().kind();
+        let is_unset = kind == LogKind::Totals && held.has_stamps();
+        budget.spend(1);
+        if kind == LogKind::Values || is_unset {
+            budget.spend_on(&states.store, slot);
+        }
+        let (folds, keys) = states.folds_and_keys();
+        folds.dropped.report_if_back(&mut cx.counters, keys, slot);
+        if is_unset {
+            UnsetsOfTotals::new(states, cx, members).note_if_late(slot);
+        }
+        let is_new_total = states.store.get(slot).log() == install.new.log;
+        if is_new_total && !install.is_expected {
+            budget.spend(Budget::SEARCH);
+            states.emit_changed(cx, slot, false);
+        }
+        if is_unset && states.store.get(slot).stage() == EntryStage::Settled {
+            states.schedule_obsolete_checks(cx, slot);
+        }
     }
 }

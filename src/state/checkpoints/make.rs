@@ -88,9 +88,9 @@ impl Maker {
         Self { id, horizon, stage, seal: None, is_spoiled: false }
     }
 
-    /// Notes that a log has changed or gone. `is_new` says that the manifest may have passed its place.
-    pub fn note_log(&mut self, log: LogId, is_selected: bool, is_new: bool) {
-        self.is_spoiled |= is_selected || is_new && log.kind().is_of_writer() && log.era() <= self.id.era();
+    /// Notes a new writer log. If the checkpoint covers its era, the manifest must list it, but may have passed its place.
+    pub fn note_new_log(&mut self, log: LogId) {
+        self.is_spoiled |= log.era() <= self.id.era();
     }
 
     /// Notes an unset. If its key is being added up, the total may have a part of its targets, which it could not cancel.
@@ -102,7 +102,8 @@ impl Maker {
     pub fn next(
         &mut self,
         logs: Logs<'_>,
-        (marks, ranks): (&mut FoldMarks, &mut Ranks),
+        marks: &mut FoldMarks,
+        ranks: &mut Ranks,
         budget: &mut Budget,
         buf: &mut [u8],
     ) -> Option<Next> {
@@ -123,8 +124,8 @@ impl Maker {
                     self.stage = Stage::Manifest(Manifest::new(keys, limits, lineage, self.id.era(), self.horizon));
                 }
                 Stage::Manifest(manifest) => {
-                    if let lines @ Some(_) = manifest.next_entry(logs, marks, budget, buf)? {
-                        return lines;
+                    if let Some(lines) = manifest.next_entry(logs, marks, budget, buf)? {
+                        return Some(lines);
                     }
                     marks.handled.clear();
                     (self.seal, self.stage) = (Some(manifest.seal), Stage::Totals(EntrySlot::FIRST));
@@ -298,14 +299,7 @@ impl Manifest {
                     Some(Some(held)) if held.stamp.log().kind() == LogKind::Named && is_total(&held) => {
                         OwnLine::Open(cursor, Some(Line::new(held.stamp, Fate::Folded)))
                     }
-                    // A later unset stays unapplied, and so is not forgotten: an absent member's rival may lack it. But
-                    // beside a total, it would seem to have come too late.
-                    Some(Some(held))
-                        if is_unset_of_totals(&held)
-                            && marks.has_target_of(keys, &held, budget)
-                            && (logs.written_at(held.slot) <= self.horizon
-                                || marks.has_total_of(keys, held.key, budget)) =>
-                    {
+                    Some(Some(held)) if self.applies_unset(logs, marks, &held, budget) => {
                         let upto = line.map_or(held.stamp, |line| line.upto.max(held.stamp));
                         OwnLine::Open(cursor, Some(Line::new(upto, Fate::Kept)))
                     }
@@ -313,6 +307,16 @@ impl Manifest {
                 },
             };
         }
+    }
+
+    /// Whether an entry is an unset of folded totals that the checkpoint counts as applied.
+    fn applies_unset(&self, logs: Logs<'_>, marks: &FoldMarks, held: &Held<'_>, budget: &mut Budget) -> bool {
+        if !is_unset_of_totals(held) || !marks.has_target_of(logs.keys, held, budget) {
+            return false;
+        }
+        // A later unset stays unapplied, and so is not forgotten: an absent member's rival may lack it. But beside a total,
+        // it would seem to have come too late.
+        logs.written_at(held.slot) <= self.horizon || marks.has_total_of(logs.keys, held.key, budget)
     }
 
     /// Begins the line about a log in the store.
@@ -433,7 +437,9 @@ impl Inheritance {
 /// Adds a rank to the newest ones, and raises `first` so that at most `max` of all ranks are as high.
 fn add_rank(rank: u64, max: usize, newest: &mut BinaryHeap<Reverse<u64>>, first: &mut u64) {
     newest.push(Reverse(rank));
-    if let Some(Reverse(dropped)) = (newest.len() > max).then(|| newest.pop()).flatten() {
+    if newest.len() > max
+        && let Some(Reverse(dropped)) = newest.pop()
+    {
         *first = dropped.saturating_add(1).max(*first);
     }
 }
@@ -465,7 +471,7 @@ mod tests {
         let (mut maker, mut buf) = (Maker::new(checkpoint_of(1), Instant::ZERO, marks), [0; 1_024]);
         let len = finish(|budget| {
             let before = keys.store.touched();
-            let next = maker.next(keys.logs(), (marks, ranks), budget, &mut buf);
+            let next = maker.next(keys.logs(), marks, ranks, budget, &mut buf);
             assert!(keys.store.touched() - before < 10);
             if let Next::Entry { len, nature, .. } = next? { nature.shared.then_some(len) } else { None }
         });

@@ -36,7 +36,7 @@ mod selection;
 
 pub(crate) use dropped::Dropped;
 
-use super::keys::write::Room;
+use super::keys::write::{NewEntry, Room};
 use super::manifest::Installed;
 use super::messages::fold_request::RawFoldRequest;
 use super::store::{Budget, HEADER_KEY, LogId, LogKind, Store};
@@ -83,6 +83,14 @@ enum Job {
     Answer(Digest, Sender, RawFoldRequest),
     /// Writes the checkpoint into a log.
     Make(make::Maker, LogSlot),
+}
+
+/// The state of the leader's checkpoint after a step of writing it.
+enum DraftState {
+    Unfinished,
+    Complete,
+    /// An entry did not fit, or a write has gone.
+    Failed,
 }
 
 /// This node's part in the next fold, and its reports about earlier ones.
@@ -172,20 +180,25 @@ impl Folds {
     }
 
     /// Notes that a writer log has got an entry, or has a higher watermark.
-    pub(super) fn note_log(&mut self, cx: &Context, log: LogSlot, id: LogId) {
-        self.note_change(log, id, if cx.life.has_caught_up() { cx.now() } else { self.changes.last(cx.now(), log) });
+    pub(super) fn note_log(&mut self, cx: &Context, log: LogSlot) {
+        // Until this node has caught up, it receives old entries, whose ages tell when the log has changed.
+        let at = if cx.life.has_caught_up() { cx.now() } else { self.changes.last(cx.now(), log) };
+        self.note_change(log, at);
     }
 
     /// Notes that a log is released.
-    pub(super) fn forget_log(&mut self, log: LogSlot, id: LogId) {
-        self.note_change(log, id, Instant::EARLIEST);
+    pub(super) fn forget_log(&mut self, log: LogSlot) {
+        self.note_change(log, Instant::EARLIEST);
         self.marks.folded.remove(log);
     }
 
-    fn note_change(&mut self, log: LogSlot, id: LogId, at: Instant) {
+    /// Notes the time of a change of a log. A checkpoint that is being made from that log is spoiled.
+    fn note_change(&mut self, log: LogSlot, at: Instant) {
         self.changes.set(log, at);
-        if let Job::Make(maker, _) = &mut self.job {
-            maker.note_log(id, self.marks.folded.contains(log), false);
+        if let Job::Make(maker, _) = &mut self.job
+            && self.marks.folded.contains(log)
+        {
+            maker.is_spoiled = true;
         }
     }
 
@@ -214,9 +227,9 @@ impl States {
         &'a mut self,
         cx: &'a Context,
         members: &'a Members,
-    ) -> (Logs<'a>, (&'a mut FoldMarks, &'a mut Ranks)) {
+    ) -> (Logs<'a>, &'a mut FoldMarks, &'a mut Ranks) {
         let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
-        (Logs { keys, cx, members, changes: &self.folds.changes }, (&mut self.folds.marks, &mut self.folds.ranks))
+        (Logs { keys, cx, members, changes: &self.folds.changes }, &mut self.folds.marks, &mut self.folds.ranks)
     }
 
     /// Notes that an entry has been stored.
@@ -226,11 +239,11 @@ impl States {
         if is_header {
             self.writers.note_era(id.era(), cx.now() - self.store.get(slot).born.age(cx.now()));
         }
-        if let (Job::Make(maker, _), true) = (&mut self.folds.job, is_header) {
-            maker.note_log(id, false, true);
+        if is_header && let Job::Make(maker, _) = &mut self.folds.job {
+            maker.note_new_log(id);
         }
         if id.kind().is_of_writer() {
-            self.folds.note_log(cx, log, id);
+            self.folds.note_log(cx, log);
         }
     }
 
@@ -239,7 +252,7 @@ impl States {
         self.note_need(cx, members, Change::Stored);
         let (log, id) = (self.store.get(slot).log(), self.store.stamp_of(slot).log());
         if id.kind() == LogKind::Named {
-            self.folds.note_change(log, id, cx.now());
+            self.folds.note_change(log, cx.now());
         } else if id.kind() == LogKind::Totals && self.reader().held_at(slot).is_some_and(|it| is_unset_of_totals(&it))
         {
             UnsetsOfTotals::new(self, cx, members).on_unset(slot);
@@ -294,7 +307,8 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (mut maker, log): (Maker, LogSlot),
+        mut maker: Maker,
+        log: LogSlot,
         budget: &mut Budget,
     ) {
         if maker.is_spoiled {
@@ -303,25 +317,25 @@ impl States {
             return self.note_need(cx, members, Change::Other);
         }
         let mut scratch = self.take_scratch();
-        let is_written = loop {
-            let (logs, marks) = self.logs_and_marks(cx, members);
-            match maker.next(logs, marks, budget, &mut scratch) {
+        let draft = loop {
+            let (logs, marks, ranks) = self.logs_and_marks(cx, members);
+            match maker.next(logs, marks, ranks, budget, &mut scratch) {
                 Some(Next::Entry { key, len, nature }) => {
                     budget.spend(Budget::CHANGE);
-                    let entry = (key.as_bytes(), &scratch[..len]);
-                    if self.append(cx, members, log, entry, (nature, None), Room::ToHold).is_err() {
-                        break Some(false);
+                    let entry = NewEntry { key: key.as_bytes(), value: &scratch[..len], nature, ttl: None };
+                    if self.append(cx, members, log, entry, Room::ToHold).is_err() {
+                        break DraftState::Failed;
                     }
                 }
-                Some(Next::GiveUp) => break Some(false),
-                Some(Next::Done) => break Some(true),
-                None => break None,
+                Some(Next::GiveUp) => break DraftState::Failed,
+                Some(Next::Done) => break DraftState::Complete,
+                None => break DraftState::Unfinished,
             }
         };
         self.scratch = scratch;
-        match is_written {
-            None => self.folds.job = Job::Make(maker, log),
-            Some(true) => {
+        match draft {
+            DraftState::Unfinished => self.folds.job = Job::Make(maker, log),
+            DraftState::Complete => {
                 self.store.set_draft(None);
                 if let Some((first, seal)) = self.store.first_after(log, 0).zip(self.store.last_up_to(log, u64::MAX)) {
                     self.store.gossip_from(first);
@@ -329,7 +343,7 @@ impl States {
                 }
                 self.install_if_complete(cx, log);
             }
-            Some(false) => {
+            DraftState::Failed => {
                 self.store.discard(log);
                 self.jobs.wake(cx);
                 self.retry_checkpoint(cx, members);
@@ -348,11 +362,11 @@ impl States {
     /// again.
     pub(super) fn evict_for_checkpoint(&mut self, cx: &mut Context, id: LogId) -> bool {
         let (folds, keys) = self.folds_and_keys();
-        let Some(log) = log_to_evict(keys, (&folds.changes, cx.now()), cx.me.boot, id, &mut folds.next_evicted) else {
+        let Some(log) = log_to_evict(keys, &folds.changes, cx.now(), cx.me.boot, id, &mut folds.next_evicted) else {
             return false;
         };
         let evicted = keys.store.log(log).id();
-        folds.note_change(log, evicted, cx.now());
+        folds.note_change(log, cx.now());
         // The leader has all that a member has confirmed, but values will differ until the checkpoint is complete.
         let is_own = keys.store.writer_of(evicted).is_some_and(|writer| writer.boot == cx.me.boot);
         folds.has_evicted = true;

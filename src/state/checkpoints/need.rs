@@ -54,7 +54,9 @@ impl Need {
             Change::Refused => self.has_refused = true,
             Change::Other => self.has_changed = true,
         }
-        let is_due = self.has_changed || self.has_refused || self.stored.saturating_mul(2) >= store.len() / GAIN_PART;
+        // A check reads the whole store, so it waits until half of the least gain has been stored.
+        let has_grown = self.stored.saturating_mul(2) >= store.len() / GAIN_PART;
+        let is_due = self.has_changed || self.has_refused || has_grown;
         is_due && (is_waiting || store.has_shared_keys() && (self.has_refused || may_need_fold(store, limits)))
     }
 
@@ -146,8 +148,15 @@ impl Count {
 impl Check {
     pub fn new(horizon: Horizon, asked_era: Option<u32>, has_refused: bool, marks: &mut FoldMarks) -> Self {
         let selection = Selection::new(horizon.at, asked_era.unwrap_or(ERA_MAX), marks);
-        let (tour, count) = Default::default();
-        Self { horizon, asked_era, has_refused, selection, tour, is_young: false, count }
+        Self {
+            horizon,
+            asked_era,
+            has_refused,
+            selection,
+            tour: Tour::default(),
+            is_young: false,
+            count: Count::default(),
+        }
     }
 
     pub const fn horizon(&self) -> Horizon {
@@ -237,7 +246,8 @@ impl Check {
 /// The logs of this process, whose boot id is `me`, go last.
 pub(super) fn log_to_evict(
     keys: Reader<'_>,
-    (changes, now): (&Changes, Instant),
+    changes: &Changes,
+    now: Instant,
     me: BootId,
     id: LogId,
     cursor: &mut LogSlot,
@@ -247,11 +257,12 @@ pub(super) fn log_to_evict(
     }
     let mut best = None;
     sample_logs(keys.store, cursor, EVICTION_SAMPLE, |log| {
-        let covered =
-            Some(keys.store.log(log).id()).filter(|other| other.kind().is_of_writer() && other.era() <= id.era());
-        let is_own = |id| keys.store.writer_of(id).is_some_and(|writer| writer.boot == me);
-        let rank = covered.map(|id| (is_own(id), has_content(keys, log), changes.last(now, log), id.era(), log));
-        best = best.into_iter().chain(rank).min();
+        let other = keys.store.log(log).id();
+        if other.kind().is_of_writer() && other.era() <= id.era() {
+            let is_own = keys.store.writer_of(other).is_some_and(|writer| writer.boot == me);
+            let rank = (is_own, has_content(keys, log), changes.last(now, log), other.era(), log);
+            best = best.into_iter().chain([rank]).min();
+        }
     });
     best.map(|(.., log)| log)
 }
@@ -337,7 +348,8 @@ mod tests {
         let evicted = [1, 3, 4].map(|era| {
             log_to_evict(
                 keys.reader(),
-                (&keys.changes, Instant::ZERO),
+                &keys.changes,
+                Instant::ZERO,
                 BootId::from_u64(1),
                 checkpoint_of(era),
                 &mut LogSlot::default(),

@@ -94,6 +94,7 @@ impl Asked {
             up & from_first & if asks_all { u64::MAX } else { *unconfirmed }
         });
         let mut slots = marked::<MemberSlot>(words).filter(|slot| !members.zones.is_unreachable(*slot)).enumerate();
+        // Asks one member after the other, and stops at the first one for which the budget or the outbox has no room.
         let rest = slots.find(|(nth, slot)| {
             let has_budget =
                 *nth < ASKED_PER_INTERVAL && cx.has_budget() && cx.budgets.datagrams.covers(cx.now(), *nth as u32 + 1);
@@ -126,7 +127,9 @@ impl Folds {
     /// Records the member that holds up the fold, and tells the program now and then.
     fn note_wait(&mut self, cx: &mut Context, members: &Members, waits_for: Option<NodeId>) {
         self.status.waits_for = waits_for;
-        if let (Some(member), true) = (waits_for, cx.now() >= self.asked.notices_from) {
+        if let Some(member) = waits_for
+            && cx.now() >= self.asked.notices_from
+        {
             let name = members.table.find(member).and_then(|slot| Name::accepted(members.table.name(slot)));
             cx.notify(Notice::FoldWaits { member, name });
             self.asked.notices_from = cx.now() + NOTICE_PAUSE;
@@ -198,7 +201,7 @@ impl FoldSteps<'_> {
                 }
                 Job::None => self.lead(has_majority),
                 Job::Check(mut check) => {
-                    let (logs, (marks, _)) = self.states.logs_and_marks(self.cx, self.members);
+                    let (logs, marks, _) = self.states.logs_and_marks(self.cx, self.members);
                     match check.step(logs, marks, budget) {
                         Some(outcome) => self.on_checked(has_majority, check.horizon(), outcome),
                         None => self.states.folds.job = Job::Check(check),
@@ -210,11 +213,11 @@ impl FoldSteps<'_> {
                 },
                 Job::Answer(mut job, leader, raw) => {
                     match job.step(self.states.logs_and_marks(self.cx, self.members).0, budget) {
-                        Some(digest) => self.on_digest((leader, &raw), digest),
+                        Some(digest) => self.on_digest(leader, &raw, digest),
                         None => self.states.folds.job = Job::Answer(job, leader, raw),
                     }
                 }
-                Job::Make(maker, log) => self.states.continue_checkpoint(self.cx, self.members, (maker, log), budget),
+                Job::Make(maker, log) => self.states.continue_checkpoint(self.cx, self.members, maker, log, budget),
             }
         }
     }
@@ -222,12 +225,17 @@ impl FoldSteps<'_> {
     /// Takes the next step as the leader, or begins to check whether a fold is needed.
     fn lead(&mut self, has_majority: bool) {
         let Folds { asked, need, marks, job, status, .. } = &mut self.states.folds;
-        asked.question.take_if(|_| !has_majority || !self.cx.is_member());
+        if !has_majority || !self.cx.is_member() {
+            asked.question = None;
+        }
         let horizon = Horizon::of(self.cx, self.members);
         let Some(question) = asked.question else {
-            match need.begin_check(&self.states.store, &self.cx.params.limits).filter(|_| self.cx.is_member()) {
-                Some(has_refused) => *job = Job::Check(Check::new(horizon, None, has_refused, marks)),
-                None => status.waits_for = None,
+            if let Some(has_refused) = need.begin_check(&self.states.store, &self.cx.params.limits)
+                && self.cx.is_member()
+            {
+                *job = Job::Check(Check::new(horizon, None, has_refused, marks));
+            } else {
+                status.waits_for = None;
             }
             return;
         };
@@ -249,7 +257,7 @@ impl FoldSteps<'_> {
 
     /// Asks the members, writes the checkpoint if they have confirmed, or says why there is no fold yet.
     fn on_checked(&mut self, may_lead: bool, horizon: Horizon, outcome: Outcome) {
-        let (folds, settle) = (&mut self.states.folds, self.members.settle_time());
+        let folds = &mut self.states.folds;
         match (outcome, folds.asked.question.take()) {
             (Outcome::Needless, _) => {
                 folds.need.forget_refusal();
@@ -264,34 +272,41 @@ impl FoldSteps<'_> {
                     horizon.at,
                 );
             }
-            (Outcome::Fold(reach), None) if may_lead => {
-                let (nonce, era, all_asked_at) = (self.cx.rng.next_u32(), reach.era(), Instant::EARLIEST);
-                folds.asked.question = Some(Question {
-                    nonce,
-                    era,
-                    digest: 0,
-                    horizon,
-                    rounds: 0,
-                    next_slot: None,
-                    all_asked_at,
-                    asks_all: true,
-                });
-                let up = self.members.roster.up_marks();
-                folds.asked.unconfirmed.assign(up, up, |up, _| up);
-                folds.job = Job::Ask(Digest::new(era));
-                self.states.writers.end_era(era);
-            }
-            (Outcome::Fold(_) | Outcome::Later, _) => {
-                // With voters, the return of a missing member need not help.
-                let missing =
-                    self.members.missing.named().next().filter(|_| !may_lead && self.cx.params.voters.is_none());
-                let obstacle = horizon.absent.or(missing.map(|missing| missing.id));
-                // Each joiner is absent for a moment.
-                let is_held_up = !may_lead || self.cx.now().since(horizon.at) >= settle * SILENCE;
-                folds.note_wait(self.cx, self.members, obstacle.filter(|_| is_held_up));
-                folds.lead_after(self.cx, if is_held_up { settle * SLOW_ROUND } else { settle });
-            }
+            (Outcome::Fold(reach), None) if may_lead => self.begin_question(reach.era(), horizon),
+            (Outcome::Fold(_) | Outcome::Later, _) => self.put_off(may_lead, horizon),
         }
+    }
+
+    /// Begins to ask all members that are up about a fold of the logs up to an era.
+    fn begin_question(&mut self, era: u32, horizon: Horizon) {
+        let folds = &mut self.states.folds;
+        folds.asked.question = Some(Question {
+            nonce: self.cx.rng.next_u32(),
+            era,
+            digest: 0,
+            horizon,
+            rounds: 0,
+            next_slot: None,
+            all_asked_at: Instant::EARLIEST,
+            asks_all: true,
+        });
+        let up = self.members.roster.up_marks();
+        folds.asked.unconfirmed.assign(up, up, |up, _| up);
+        folds.job = Job::Ask(Digest::new(era));
+        self.states.writers.end_era(era);
+    }
+
+    /// Schedules the next check for a fold that is needed but not possible, and names the member that holds it up.
+    fn put_off(&mut self, may_lead: bool, horizon: Horizon) {
+        let (folds, settle) = (&mut self.states.folds, self.members.settle_time());
+        // With voters, the return of a missing member need not help.
+        let waits_for_missing = !may_lead && self.cx.params.voters.is_none();
+        let missing = if waits_for_missing { self.members.missing.named().next() } else { None };
+        let obstacle = horizon.absent.or(missing.map(|missing| missing.id));
+        // Each joiner is absent for a moment.
+        let is_held_up = !may_lead || self.cx.now().since(horizon.at) >= settle * SILENCE;
+        folds.note_wait(self.cx, self.members, if is_held_up { obstacle } else { None });
+        folds.lead_after(self.cx, if is_held_up { settle * SLOW_ROUND } else { settle });
     }
 
     fn begin_round(&mut self, digest: u64) {
@@ -319,10 +334,13 @@ impl FoldSteps<'_> {
             return;
         }
         let (nonce, settle) = (raw.nonce.get(), self.members.settle_time());
+        // Uptimes within a settle time of each other count as equal, and the lower id then wins.
         let is_older = self.cx.uptime() > raw.uptime() + settle;
-        let unknown = self.members.absences.listed_before(self.cx, self.cx.now() - raw.uptime()).filter(|_| is_older);
         let wins = is_older || raw.uptime() <= self.cx.uptime() + settle && self.cx.me.id < leader.id;
-        if unknown.is_some() || wins && self.states.folds.asked.question.is_some() {
+        let is_better_leader = wins && self.states.folds.asked.question.is_some();
+        // The leader cannot know an absence that began before it started.
+        let unknown = self.members.absences.listed_before(self.cx, self.cx.now() - raw.uptime()).filter(|_| is_older);
+        if unknown.is_some() || is_better_leader {
             self.states.note_need(self.cx, self.members, Change::Other);
             return answer(self.cx, leader, RawFoldVote::taking_lead(nonce, unknown));
         }
@@ -345,7 +363,7 @@ impl FoldSteps<'_> {
     }
 
     /// Confirms a request if this node has the leader's digest.
-    fn on_digest(&mut self, (leader, raw): (Sender, &RawFoldRequest), digest: u64) {
+    fn on_digest(&mut self, leader: Sender, raw: &RawFoldRequest, digest: u64) {
         let is_there = |slot: MemberSlot| self.members.table.at(slot).is_some_and(|member| member.boot == leader.boot);
         if digest == raw.digest.get() && leader.slot.is_some_and(is_there) {
             self.states.folds.asked.confirmed = Some(raw.nonce.get());

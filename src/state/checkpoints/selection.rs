@@ -192,10 +192,9 @@ impl FoldMarks {
             if !self.handled.contains(slot) {
                 self.handled.insert(slot);
                 budget.spend(Budget::SEARCH);
-                keys.held_at(slot)
-                    .and_then(|held| keys.counted(held))
-                    .into_iter()
-                    .for_each(|held| visit(held, &mut self.folded));
+                if let Some(held) = keys.held_at(slot).and_then(|held| keys.counted(held)) {
+                    visit(held, &mut self.folded);
+                }
             }
         }
         None
@@ -340,8 +339,11 @@ impl KeptLogs {
             let held = slot.and_then(|slot| keys.held_at(slot));
             if let Some(held) = held.filter(|held| FoldMarks::has_total(&marks.folded, store, held)) {
                 budget.spend(Budget::SEARCH);
-                let walk = (store.rules_of(held.key) == Rules::Several).then(|| marks.begin_key(&held)).flatten();
-                self.mixed = walk.map(|walk| MixedKey { walk, best: None, has_chosen: false });
+                if store.rules_of(held.key) == Rules::Several
+                    && let Some(walk) = marks.begin_key(&held)
+                {
+                    self.mixed = Some(MixedKey { walk, best: None, has_chosen: false });
+                }
             }
         }
         loop {

@@ -27,7 +27,7 @@ use crate::members::Members;
 use crate::state::chains::Descent;
 use crate::state::chores::Chore;
 use crate::state::encoding::{Contribution, Removals};
-use crate::state::keys::write::{Room, WITH_WRITERS_EIGHTHS, full_refusal, no_log_refusal, ttl_ms};
+use crate::state::keys::write::{NewEntry, Room, WITH_WRITERS_EIGHTHS, full_refusal, no_log_refusal, ttl_ms};
 use crate::state::repair::serve::WANTS_WINDOW;
 use crate::state::shared::values::is_set;
 use crate::state::spread::store_entries::Replaced;
@@ -244,13 +244,12 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (key, value): (&[u8], &[u8]),
-        (nature, ttl): (Nature, Option<Span>),
+        entry: NewEntry<'_>,
         room: Room,
     ) -> Result<(), Refusal> {
-        let draft = Draft { version: 1, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
+        let draft = entry.draft(1);
         // An overwrite frees a value, but no log. So process after process could fill the room for the entries of others.
-        let is_unset = Contribution::read(value).is_some_and(|new| new.head.absent);
+        let is_unset = Contribution::read(entry.value).is_some_and(|new| new.head.absent);
         while room == Room::ToWrite && !is_unset && self.reader().has_twice_the_limits(cx) {
             if !self.free_room(cx, members, &Replaced::new()) {
                 self.note_refusal(cx, members);

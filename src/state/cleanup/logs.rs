@@ -116,7 +116,7 @@ impl States {
 
     /// Releases a log that has no entries.
     pub(crate) fn release_log(&mut self, log: LogSlot) {
-        self.folds.forget_log(log, self.store.log(log).id());
+        self.folds.forget_log(log);
         self.chores.forget_log(&self.store, log);
         self.gossip.remove(log);
         self.gaps.forget_log(self.store.log(log).id());

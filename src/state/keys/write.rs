@@ -52,6 +52,23 @@ pub struct Write<'a> {
     pub ttl: Option<Span>,
 }
 
+/// An entry that this node is about to append to one of its logs.
+#[derive(Clone, Copy)]
+pub(crate) struct NewEntry<'a> {
+    pub key: &'a [u8],
+    pub value: &'a [u8],
+    pub nature: Nature,
+    pub ttl: Option<Span>,
+}
+
+impl<'a> NewEntry<'a> {
+    /// Returns the entry with a version, but still without its hash.
+    pub fn draft(self, version: u64) -> Draft<'a> {
+        let Self { key, value, nature, ttl } = self;
+        Draft { version, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value }
+    }
+}
+
 /// The limit that applies to a write of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Room {
@@ -137,7 +154,7 @@ impl States {
         check_phase(cx)?;
         check_value(cx, key, value)?;
         let log = self.own_log(cx, members)?;
-        self.append(cx, members, log, (key, value), (nature, ttl), Room::ToWrite)
+        self.append(cx, members, log, NewEntry { key, value, nature, ttl }, Room::ToWrite)
     }
 
     /// Writes the next entry of a log of this node. A refused write does not use up a version, so the versions have no
@@ -147,8 +164,7 @@ impl States {
         cx: &mut Context,
         members: &Members,
         log: LogSlot,
-        (key, value): (&[u8], &[u8]),
-        (nature, ttl): (Nature, Option<Span>),
+        entry: NewEntry<'_>,
         room: Room,
     ) -> Result<(), Refusal> {
         let now = cx.now();
@@ -157,10 +173,10 @@ impl States {
             return Err(Refusal::NotRunning);
         }
         let id = self.store.log(log).id();
-        let mut draft = Draft { version, check: 0, nature, ttl_ms: ttl_ms(ttl), key, value };
+        let mut draft = entry.draft(version);
         let replaced = replaced_by(&self.store, log, &draft).unwrap_or_default();
         draft.check = draft.hash(id.owner, id.generation);
-        if nature.removed && replaced.iter().all(|slot| self.store.get(*slot).is_tombstone()) {
+        if entry.nature.removed && replaced.iter().all(|slot| self.store.get(*slot).is_tombstone()) {
             return Err(Refusal::NoSuchKey);
         }
         self.make_room(cx, members, &draft, &replaced, room)?;
@@ -169,7 +185,7 @@ impl States {
         let slot = self.store_entry(cx, members, log, &draft, born, replaced).map_err(|full| full_refusal(cx, full))?;
         debug_assert_eq!(self.store.log(log).complete + 1, version, "this node's own versions have no gap");
         self.store.log_mut(log).complete = version;
-        if id.kind() == LogKind::Named || nature.shared && id.kind().is_of_writer() {
+        if id.kind() == LogKind::Named || entry.nature.shared && id.kind().is_of_writer() {
             self.own_writes.count += 1;
             cx.counters.state_written += 1;
         }
@@ -263,8 +279,8 @@ impl States {
         // The marker is missing only after this node has lost its membership. Each commit takes the room of the last.
         let entries = [(MARKER_KEY, &[][..]), (COMMIT_KEY, &sum[..])];
         let is_whole = store.reserved_by.is_none() && !self.chores.is_renewing();
-        for entry in &entries[usize::from(has_marker)..=usize::from(is_whole)] {
-            let written = self.append(cx, members, log, *entry, (nature, None), Room::ToHold);
+        for &(key, value) in &entries[usize::from(has_marker)..=usize::from(is_whole)] {
+            let written = self.append(cx, members, log, NewEntry { key, value, nature, ttl: None }, Room::ToHold);
             cx.counters.state_refused += u64::from(written.is_err());
         }
     }

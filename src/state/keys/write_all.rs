@@ -1,7 +1,7 @@
 //! Writes several attributes at once: all of them, or none if one is refused.
 
 use super::write::{COMMIT_KEY, MARKER_KEY};
-use super::write::{Room, WITH_WRITERS_EIGHTHS, check_key, check_phase, full_refusal, plain};
+use super::write::{NewEntry, Room, WITH_WRITERS_EIGHTHS, check_key, check_phase, full_refusal, plain};
 use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;
@@ -136,7 +136,8 @@ impl WriteAll {
                     self.need.apply(&states.store, cx, change, usize::saturating_sub);
                     self.next += 1;
                     let nature = Nature { removed: value.is_none(), ..plain(Class::Urgent) };
-                    match states.append(cx, members, log, (key, value.unwrap_or(&[])), (nature, None), Room::ToHold) {
+                    let entry = NewEntry { key, value: value.unwrap_or(&[]), nature, ttl: None };
+                    match states.append(cx, members, log, entry, Room::ToHold) {
                         Ok(()) | Err(Refusal::NoSuchKey) => {}
                         // The room is reserved, so only the versions can have run out.
                         Err(refusal) => return Err(refusal),

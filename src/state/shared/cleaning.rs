@@ -25,7 +25,7 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::state::chains::Descent;
 use crate::state::encoding::extremes::encode_steps;
 use crate::state::encoding::{Contribution, ContributionWriter, Dot, Removals, counter_content, elements_of};
-use crate::state::keys::write::{Room, value_len_max};
+use crate::state::keys::write::{NewEntry, Room, value_len_max};
 use crate::state::store::{Budget, FEW, LogId, LogKind, Mention, Shape, Stamp};
 use crate::state::{Reader, States};
 use crate::types::{Instant, MergeRule, Phase, Span};
@@ -377,14 +377,8 @@ impl Cleaner<'_> {
     pub fn rewrite_own(&mut self, slot: EntrySlot, (key, value): (&[u8], Option<&[u8]>)) -> bool {
         let (entry, last) = (*self.states.store.get(slot), self.states.writers.last);
         let nature = Nature { removed: value.is_none(), ..entry.nature() };
-        let written = self.states.append(
-            self.cx,
-            self.members,
-            entry.log(),
-            (key, value.unwrap_or(&[])),
-            (nature, None),
-            Room::ToHold,
-        );
+        let new = NewEntry { key, value: value.unwrap_or(&[]), nature, ttl: None };
+        let written = self.states.append(self.cx, self.members, entry.log(), new, Room::ToHold);
         // The program may ask for its own last write.
         self.states.writers.last = last;
         self.cx.counters.state_refused += u64::from(written.is_err());

@@ -14,7 +14,7 @@ use crate::members::{LOCAL_SLOT, Members};
 use crate::state::Reader;
 use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
-use crate::state::keys::write::{Room, value_len_max};
+use crate::state::keys::write::{NewEntry, Room, value_len_max};
 use crate::state::store::{Exclusion, LogId, LogKind, Shape, Stamp};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::Nature;
@@ -242,7 +242,8 @@ impl States {
         let written = len.ok_or(Refusal::ValueTooLong { got: max + 1, max }).and_then(|len| {
             let nature = Nature { class, durable: true, shared: true, removed: false };
             let log = self.writers.log_to_write(cx, &self.store, Role::Unsets);
-            self.write_to_log(cx, members, log, (key, &scratch[..len]), (nature, None), Room::ToWrite)?;
+            let entry = NewEntry { key, value: &scratch[..len], nature, ttl: None };
+            self.write_to_log(cx, members, log, entry, Room::ToWrite)?;
             self.writers.keep_log_open(&self.store, (log, key), true);
             Ok(())
         });

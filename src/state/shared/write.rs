@@ -13,7 +13,7 @@ use crate::state::encoding::extremes::{encode_steps, steps_with};
 use crate::state::encoding::{
     ContributionHead, ContributionWriter, Dot, LOGICAL_BITS, SET_GROWTH, counter_content, element_len_max,
 };
-use crate::state::keys::write::{Room, check_key, check_phase, value_len_max};
+use crate::state::keys::write::{NewEntry, Room, check_key, check_phase, value_len_max};
 use crate::state::store::{FEW, LogId, Rules, Shape, Stamp, Time};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
@@ -342,7 +342,8 @@ impl States {
             // The removal of an element frees more than it takes.
             let frees = matches!(write.op, SharedOp::Remove(_)) && self.reader().has_shared_value(write.key);
             let room = if frees { Room::ToHold } else { Room::ToWrite };
-            self.write_to_log(cx, members, log, (write.key, &scratch[..len]), (nature, ttl), room)?;
+            let entry = NewEntry { key: write.key, value: &scratch[..len], nature, ttl };
+            self.write_to_log(cx, members, log, entry, room)?;
             self.writers.last_contribution = Some(log);
             self.writers.keep_log_open(&self.store, (log, write.key), write.op == SharedOp::Unset);
             Ok(is_whole)

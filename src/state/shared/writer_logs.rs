@@ -19,7 +19,7 @@ use crate::members::Members;
 use crate::members::table::Table;
 use crate::state::Reader;
 use crate::state::encoding::DurableKey;
-use crate::state::keys::write::{Room, no_log_refusal};
+use crate::state::keys::write::{NewEntry, Room, no_log_refusal};
 use crate::state::store::{HEADER_KEY, LogId, LogKind, Stamp, Store, header_of_log};
 use crate::state::{States, named_log};
 use crate::types::{Instant, MergeRule, Refusal, Span};
@@ -239,20 +239,20 @@ impl States {
         cx: &mut Context,
         members: &Members,
         id: LogId,
-        (key, value): (&[u8], &[u8]),
-        (nature, ttl): (Nature, Option<Span>),
+        entry: NewEntry<'_>,
         room: Room,
     ) -> Result<(), Refusal> {
         if let Some(log) = self.store.find_log(id.owner, id.generation) {
             debug_assert!(self.store.log(log).is_writable, "the caller has chosen a writable log or an unused id");
-            return self.append(cx, members, log, (key, value), (nature, ttl), room);
+            return self.append(cx, members, log, entry, room);
         }
-        self.make_room_for_log(cx, members, (key, value), (nature, ttl), room)?;
+        self.make_room_for_log(cx, members, entry, room)?;
         self.writers.opened += 1;
         let log = self.log_of(cx, members, id.owner, id.generation).ok_or(no_log_refusal(cx))?;
         self.store.log_mut(log).is_writable = true;
         let header = header_of_log(cx.me.id, cx.me.boot, named_log(cx, members).generation);
-        self.append(cx, members, log, (HEADER_KEY, &header), (Nature { shared: false, ..nature }, None), Room::ToHold)?;
-        self.append(cx, members, log, (key, value), (nature, ttl), Room::ToHold)
+        let nature = Nature { shared: false, ..entry.nature };
+        self.append(cx, members, log, NewEntry { key: HEADER_KEY, value: &header, nature, ttl: None }, Room::ToHold)?;
+        self.append(cx, members, log, entry, Room::ToHold)
     }
 }

@@ -113,7 +113,7 @@ impl States {
         }
         let id = self.store.log(log).id();
         if id.kind().is_of_writer() {
-            self.folds.note_log(cx, log, id);
+            self.folds.note_log(cx, log);
         }
         let mut budget = Descent::budget_for_page(self);
         let mut next = self.store.first_after(log, self.store.log(log).complete);
