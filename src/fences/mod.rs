@@ -109,7 +109,7 @@ enum Purpose {
 
 impl Fences {
     /// Returns `None` if no voters are declared.
-    pub(crate) fn new(params: &Params, (id, boot): (NodeId, BootId), now: Instant) -> Option<Box<Self>> {
+    pub(crate) fn new(params: &Params, id: NodeId, boot: BootId, now: Instant) -> Option<Box<Self>> {
         let (voters, ttl) = (params.voters.as_ref()?, params.fence.as_ref().map(|fence| fence.ttl));
         let members = Self::members_with_votes(params);
         Some(Box::new(Self {
@@ -187,7 +187,9 @@ impl Fences {
             self.note_member(members, slot);
         }
         if let MembershipChange::Down(id) = change {
-            if let (Some(slot), Some(_)) = (members.table.find(id), self.given_votes.backed_until(now, id)) {
+            if let Some(slot) = members.table.find(id)
+                && self.given_votes.backed_until(now, id).is_some()
+            {
                 self.lost_holders.add(slot, members.table.get(slot).settles_or_down_at);
             }
             self.former_count = None;

@@ -97,7 +97,8 @@ impl Fences {
         cx: &mut Context,
         members: &Members,
         subject: NodeId,
-        (slot, vote): (MemberSlot, ReceivedVote),
+        slot: MemberSlot,
+        vote: ReceivedVote,
     ) {
         let now = cx.now();
         if self.inquiry.is_about(subject) {

@@ -63,7 +63,7 @@ impl Fences {
         }
         if votes_itself {
             let vote = ReceivedVote { voter: self.voter.seat().voter, until: now + ttl };
-            self.count_vote(cx, members, subject, (LOCAL_SLOT, vote));
+            self.count_vote(cx, members, subject, LOCAL_SLOT, vote);
         }
         wait
     }
@@ -94,7 +94,7 @@ impl Fences {
         self.introduce(cx, members, slot, vote.voter(), false);
         let until = vote.sent() + vote.span().min(ttl);
         let received = ReceivedVote { voter: vote.voter(), until };
-        self.count_vote(cx, members, vote.subject(), (slot, received));
+        self.count_vote(cx, members, vote.subject(), slot, received);
     }
 
     /// Counts a vote. If this makes a majority, extends the fence of this node, or reports that the member `subject`
@@ -104,7 +104,8 @@ impl Fences {
         cx: &mut Context,
         members: &Members,
         subject: NodeId,
-        (slot, vote): (MemberSlot, ReceivedVote),
+        slot: MemberSlot,
+        vote: ReceivedVote,
     ) {
         let now = cx.now();
         if subject == cx.me.id {
@@ -115,7 +116,7 @@ impl Fences {
             self.own_poll.count_vote(slot, vote);
             self.extend_fence(cx, members);
         } else {
-            self.count_release(cx, members, subject, (slot, vote));
+            self.count_release(cx, members, subject, slot, vote);
         }
     }
 

@@ -237,7 +237,7 @@ impl Node {
             rumors: Rumors::new(params, now),
             states: States::new(limits, now),
             averaging: Averaging::new(limits, now),
-            fences: Fences::new(params, (cx.me.id, cx.me.boot), now),
+            fences: Fences::new(params, cx.me.id, cx.me.boot, now),
             questions: Questions::new(params),
             cx,
             access,

@@ -19,12 +19,12 @@ impl Lane {
         let has_share = self.admitted.count(topic) < self.limits.handled as usize / 2;
         let Some(index) = known.or_else(|| has_share.then(|| self.admit(env, peer, offer)).flatten()) else {
             env.cx.refused.questions_busy += 1;
-            return env.respond(peer, (from, 0), Status::Busy);
+            return env.respond(peer, from, 0, Status::Busy);
         };
         self.begin_deferred(topic);
         if matches!(self.at(index).step, Step::Deferred | Step::Queued) {
             env.cx.refused.questions_busy += 1;
-            env.respond(peer, (from, 0), Status::Busy);
+            env.respond(peer, from, 0, Status::Busy);
         } else if self.at(index).step == Step::Fetching {
             self.enqueue(Queue::Send, index);
         }

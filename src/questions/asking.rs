@@ -225,7 +225,7 @@ impl Lane {
     pub(super) fn close(&mut self, env: &mut Env<'_>, index: u32, step: Step) {
         let Exchange { peer, peer_number, number, .. } = *self.at(index);
         if peer_number != 0 && peer.is_up(env.members) {
-            env.respond(peer, (peer_number, number), Status::Closed);
+            env.respond(peer, peer_number, number, Status::Closed);
         }
         self.enter(index, step);
     }

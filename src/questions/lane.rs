@@ -41,7 +41,7 @@ pub(super) struct Env<'a> {
 
 impl Env<'_> {
     /// Queues a status for the record `to` at a peer.
-    pub(super) fn respond(&mut self, peer: Peer, (to, from): (u64, u64), status: Status) {
+    pub(super) fn respond(&mut self, peer: Peer, to: u64, from: u64, status: Status) {
         let is_queued = self.statuses.push((peer, RawStatus::new(to, from, status)));
         self.cx.refused.question_statuses_dropped += u64::from(!is_queued);
     }

@@ -247,7 +247,8 @@ impl Questions {
     /// Handles a section with `take`, if its sender is a member that is up. Strangers get no response.
     fn receive(
         &mut self,
-        (cx, members): (&mut Context, &Members),
+        cx: &mut Context,
+        members: &Members,
         sender: Sender,
         take: impl FnOnce(&mut Self, &mut Context, Peer),
     ) {
@@ -259,15 +260,15 @@ impl Questions {
     }
 
     pub(crate) fn on_offer(&mut self, cx: &mut Context, members: &Members, sender: Sender, offer: &RawOffer) {
-        self.receive((cx, members), sender, |this, cx, peer| this.take_offer(cx, members, peer, offer));
+        self.receive(cx, members, sender, |this, cx, peer| this.take_offer(cx, members, peer, offer));
     }
 
     pub(crate) fn on_piece(&mut self, cx: &mut Context, members: &Members, sender: Sender, piece: &Piece<'_>) {
-        self.receive((cx, members), sender, |this, cx, peer| this.take_piece(cx, members, peer, piece));
+        self.receive(cx, members, sender, |this, cx, peer| this.take_piece(cx, members, peer, piece));
     }
 
     pub(crate) fn on_status(&mut self, cx: &mut Context, members: &Members, sender: Sender, status: &RawStatus) {
-        self.receive((cx, members), sender, |this, cx, peer| this.take_status(cx, members, peer, status));
+        self.receive(cx, members, sender, |this, cx, peer| this.take_status(cx, members, peer, status));
     }
 
     fn take_offer(&mut self, cx: &mut Context, members: &Members, peer: Peer, offer: &RawOffer) {
@@ -276,14 +277,14 @@ impl Questions {
             return lane.on_offer(env, peer, offer);
         }
         env.cx.refused.questions_without_handler += 1;
-        env.respond(peer, (offer.from.get(), 0), Status::NoHandler);
+        env.respond(peer, offer.from.get(), 0, Status::NoHandler);
     }
 
     fn take_piece(&mut self, cx: &mut Context, members: &Members, peer: Peer, piece: &Piece<'_>) {
         let (env, to) = (&mut Env { cx, members, statuses: &mut self.statuses }, piece.head.to.get());
         if !self.lanes.get_mut(lane_of(to)).is_some_and(|lane| lane.on_piece(env, peer, piece)) {
             env.cx.refused.question_sections_late += 1;
-            env.respond(peer, (piece.head.from.get(), to), Status::Closed);
+            env.respond(peer, piece.head.from.get(), to, Status::Closed);
         }
     }
 
@@ -293,7 +294,7 @@ impl Questions {
         if !self.lanes.get_mut(lane_of(to)).is_some_and(|lane| lane.on_status(env, peer, raw, status)) {
             env.cx.refused.question_sections_late += 1;
             if status != Status::Closed && raw.from.get() != 0 {
-                env.respond(peer, (raw.from.get(), to), Status::Closed);
+                env.respond(peer, raw.from.get(), to, Status::Closed);
             }
         }
     }

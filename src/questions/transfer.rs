@@ -59,7 +59,7 @@ impl Lane {
     }
 
     /// Returns the index of the record to which a peer has addressed a section. `from` is the peer's own number.
-    fn addressed(&self, peer: Peer, (to, from): (u64, u64)) -> Option<u32> {
+    fn addressed(&self, peer: Peer, to: u64, from: u64) -> Option<u32> {
         self.find(to).filter(|index| {
             let record = &self.exchanges[*index as usize];
             record.peer == peer && (record.peer_number == from || matches!(record.step, Step::Offering { .. }))
@@ -69,12 +69,12 @@ impl Lane {
     /// Handles a piece. Returns `false` if its exchange is over.
     pub(super) fn on_piece(&mut self, env: &mut Env<'_>, peer: Peer, piece: &Piece<'_>) -> bool {
         let (to, from, len) = (piece.head.to.get(), piece.head.from.get(), piece.head.len.get());
-        let Some(index) = self.addressed(peer, (to, from)) else { return false };
+        let Some(index) = self.addressed(peer, to, from) else { return false };
         match (self.at(index).step, self.answers(index)) {
             (Step::Sending | Step::Waiting, false) => self.expect_payload(index, len),
             (Step::Queued | Step::Fetching, _) => {}
             (Step::Complete | Step::Handling | Step::Sending | Step::Refusing(_), true) => {
-                env.respond(peer, (from, to), Status::Received);
+                env.respond(peer, from, to, Status::Received);
             }
             _ => return false,
         }
@@ -98,7 +98,7 @@ impl Lane {
         } else if missing == 0 {
             // The asker can free a long payload at once. For a short one, a quick answer is the confirmation.
             if !record.is_short() {
-                env.respond(record.peer, (record.peer_number, record.number), Status::Received);
+                env.respond(record.peer, record.peer_number, record.number, Status::Received);
             }
             self.enter(index, Step::Complete);
         } else if missing.trailing_zeros() > record.last_requested.into() {
@@ -112,7 +112,7 @@ impl Lane {
 
     /// Handles a status. Returns `false` if its exchange is over.
     pub(super) fn on_status(&mut self, env: &mut Env<'_>, peer: Peer, raw: &RawStatus, status: Status) -> bool {
-        let Some(index) = self.addressed(peer, (raw.to.get(), raw.from.get())) else { return false };
+        let Some(index) = self.addressed(peer, raw.to.get(), raw.from.get()) else { return false };
         if matches!(self.at(index).step, Step::Offering { .. }) {
             let is_expected = self.on_response(env, index, status, raw.from.get());
             if status != Status::Wanted {

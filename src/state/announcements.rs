@@ -135,7 +135,8 @@ impl Resets {
     pub(super) fn step(
         &mut self,
         store: &mut Store,
-        (chores, gossip): (&mut Chores, &mut Gossip),
+        chores: &mut Chores,
+        gossip: &mut Gossip,
         cx: &mut Context,
         budget: &mut Budget,
     ) {

@@ -93,7 +93,8 @@ impl Descent {
     pub(super) fn prepare_replacement(
         states: &mut States,
         cx: &mut Context,
-        (log, draft): (LogSlot, &Draft<'_>),
+        log: LogSlot,
+        draft: &Draft<'_>,
         replaced: &[EntrySlot],
     ) -> bool {
         let record = states.store.log(log);
@@ -110,7 +111,8 @@ impl Descent {
     pub(super) fn prepare_release(
         states: &mut States,
         cx: &mut Context,
-        (slot, former): (EntrySlot, EntrySlot),
+        slot: EntrySlot,
+        former: EntrySlot,
         budget: &mut Budget,
     ) -> bool {
         let (mut scratch, value) = (states.take_scratch(), states.store.value(slot));
@@ -128,13 +130,14 @@ impl Descent {
     pub(super) fn prepare_own_entry(
         states: &mut States,
         cx: &mut Context,
-        (log, key): (LogId, &[u8]),
+        log: LogId,
+        key: &[u8],
         successor: &[u8],
     ) -> Result<(), usize> {
         let Some(new) = Contribution::read(successor) else { return Ok(()) };
         let mut going: ArrayVec<_, GOING_MAX> = states.store.contributions_by(log, key).take(1).collect();
         if log.kind() == LogKind::Named {
-            add_earlier_generations(&states.store, log, (key, successor), &mut going);
+            add_earlier_generations(&states.store, log, key, successor, &mut going);
         }
         let lists_all = states.reader().chains_below(&going).all(|first| new.supersedes(&first));
         let mut budget = states.jobs.step();
@@ -201,7 +204,8 @@ impl Descent {
 pub(super) fn add_earlier_generations(
     store: &Store,
     log: LogId,
-    (key, value): (&[u8], &[u8]),
+    key: &[u8],
+    value: &[u8],
     replaced: &mut ArrayVec<EntrySlot, GOING_MAX>,
 ) {
     for named in earlier_generations(log, value) {

@@ -120,7 +120,7 @@ impl States {
     pub(crate) fn continue_visible_jobs(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         let root = self.root();
         self.continue_unsets(cx, members, budget);
-        self.resets.step(&mut self.store, (&mut self.chores, &mut self.gossip), cx, budget);
+        self.resets.step(&mut self.store, &mut self.chores, &mut self.gossip, cx, budget);
         Descent::continue_job(self, cx, budget);
         ChoreSteps::new(self, cx, members).continue_chores(budget);
         self.sweep_logs(cx, budget);
@@ -214,8 +214,11 @@ impl<'a> ChoreSteps<'a> {
             && has_ephemeral_value
         {
             budget.spend(Budget::SEARCH);
-            let changed = self.states.reader().change_with_owner(&self.states.chores, self.cx, self.members, slot);
-            changed.into_iter().for_each(|changed| self.states.listeners.report(self.cx, changed));
+            if let Some(changed) =
+                self.states.reader().change_with_owner(&self.states.chores, self.cx, self.members, slot)
+            {
+                self.states.listeners.report(self.cx, changed);
+            }
         }
         if todo.has(Chore::Purge) && entry.is_ephemeral() && !is_up {
             budget.spend(Budget::CHANGE);

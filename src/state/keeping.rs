@@ -131,7 +131,8 @@ impl Keeping {
             self.choose_member(cx, members);
         }
         // An unset that is in progress has yet to make some of its writes.
-        let (Some((slot, _)), true) = (self.member, cx.is_member() && !own.store.has_marks()) else {
+        let may_ask = cx.is_member() && !own.store.has_marks();
+        let Some((slot, _)) = self.member.filter(|_| may_ask) else {
             let pause = if own.store.has_marks() { FIRST_PAUSE } else { cx.params.gossip_interval };
             return cx.arm(Timer::Keeping, now + pause);
         };

@@ -22,7 +22,9 @@ struct Ballot {
 
 impl Ballot {
     fn add(&mut self, voter: Seat) {
-        if let (Err(at), false) = (self.agreed.binary_search(&voter), self.agreed.is_full()) {
+        if !self.agreed.is_full()
+            && let Err(at) = self.agreed.binary_search(&voter)
+        {
             self.agreed.insert(at, voter);
         }
     }
@@ -191,13 +193,15 @@ impl Agreement {
 /// Returns the time until which a majority of the seats, and one of the proposed seats, have unexpired votes. Returns zero
 /// if there is no such quorum, or no seats. `vote_of` returns the expiry of the vote that counts for a seat.
 pub(crate) fn quorum_until(seating: &Seating, vote_of: impl Fn(Seat) -> Option<Instant>) -> Instant {
-    let majority_until = |seats: &Seats| {
-        let mut votes: ArrayVec<Instant, SEATS_MAX> = seats.iter().copied().filter_map(&vote_of).collect();
-        votes.sort_unstable();
-        votes.iter().nth_back(majority_of(seats.len()) - 1).copied().unwrap_or(Instant::ZERO)
-    };
-    let until = majority_until(&seating.seats);
-    if seating.has_proposal() { until.min(majority_until(&seating.proposal)) } else { until }
+    let until = majority_until(&seating.seats, &vote_of);
+    if seating.has_proposal() { until.min(majority_until(&seating.proposal, &vote_of)) } else { until }
+}
+
+/// Like [`quorum_until`], for one list of seats.
+fn majority_until(seats: &Seats, vote_of: impl Fn(Seat) -> Option<Instant>) -> Instant {
+    let mut votes: ArrayVec<Instant, SEATS_MAX> = seats.iter().copied().filter_map(vote_of).collect();
+    votes.sort_unstable();
+    votes.iter().nth_back(majority_of(seats.len()) - 1).copied().unwrap_or(Instant::ZERO)
 }
 
 /// Whether the voters that agree can change the seats. With `heeds_resignations`, a majority of those that have not

@@ -118,7 +118,7 @@ impl Node {
         additions: &[Dot],
     ) -> Result<(), Refusal> {
         self.set_now(now);
-        let done = self.states.on_write_shared(&mut self.cx, &self.members, (write, additions), None);
+        let done = self.states.on_write_shared(&mut self.cx, &self.members, write, additions, None);
         self.report_changes();
         done
     }

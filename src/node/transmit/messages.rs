@@ -109,7 +109,7 @@ impl Node {
                 self.cx.put(writer, Kind::StateSums, &sums);
             }
             Message::StateListing { first, back } => {
-                self.states.write_state_listing(&mut self.cx, outgoing, (first, back), writer)
+                self.states.write_state_listing(&mut self.cx, outgoing, first, back, writer)
             }
             Message::StateWant { .. } => self.states.write_state_wants(&mut self.cx, outgoing, writer),
             Message::StateReply { .. } | Message::OwnWrites { .. } => {
@@ -117,7 +117,7 @@ impl Node {
             }
             Message::StatePart { index } => self.states.write_state_part(&mut self.cx, index, writer),
             Message::StateWalk { from, datagrams } => {
-                self.states.write_state_walk(&mut self.cx, (from, datagrams), writer)
+                self.states.write_state_walk(&mut self.cx, from, datagrams, writer)
             }
             Message::StateSpan { nonce, from, part, parts } => {
                 self.states.write_state_span(&mut self.cx, outgoing, (nonce, from, part, parts), writer)

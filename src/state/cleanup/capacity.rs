@@ -27,14 +27,14 @@ use crate::members::Members;
 use crate::state::chains::Descent;
 use crate::state::chores::Chore;
 use crate::state::encoding::{Contribution, Removals};
-use crate::state::keys::write::{NewEntry, Room, WITH_WRITERS_EIGHTHS, full_refusal, no_log_refusal, ttl_ms};
+use crate::state::keys::write::{NewEntry, Room, WITH_WRITERS_EIGHTHS, full_refusal, no_log_refusal};
 use crate::state::repair::serve::WANTS_WINDOW;
 use crate::state::shared::values::is_set;
 use crate::state::spread::store_entries::Replaced;
 use crate::state::store::{Budget, Full, LogId, LogKind, Stamp, Store, Used};
 use crate::state::{Reader, States, answer};
 use crate::types::{Instant, NodeId, Phase, Refusal, Span};
-use crate::wire::{Draft, Nature, StateHead, StateWant, WholePage};
+use crate::wire::{Draft, StateHead, StateWant, WholePage};
 
 /// A value of up to this many bytes may overwrite a shorter one in a full store.
 const LEEWAY: usize = 16;
@@ -277,7 +277,8 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (log, draft): (LogId, &Draft<'_>),
+        log: LogId,
+        draft: &Draft<'_>,
         replaced: &Replaced,
     ) -> bool {
         // A checkpoint evicts the logs of writers, and the replaced entries must stay until the new one is stored.
@@ -356,7 +357,7 @@ pub(crate) struct Scans(ArrayVec<Scan, SCANS_MAX>);
 
 impl Scans {
     /// Returns the version after which to ask for a log: `first`, or where the last scan broke off.
-    fn begin(&mut self, now: Instant, (log, first): (LogId, u64), until: Instant) -> Option<u64> {
+    fn begin(&mut self, now: Instant, log: LogId, first: u64, until: Instant) -> Option<u64> {
         let known = self.0.iter().position(|scan| scan.log == log);
         let former = match known.or_else(|| self.0.is_full().then_some(0)) {
             Some(at) if now < self.0[at].until => return None,
@@ -401,7 +402,7 @@ impl States {
 impl FullStore<'_> {
     /// Handles a page that has an entry for which there is no room. That version stays missing, so later comparisons request it
     /// again, with backoff.
-    pub fn refuse_page(&mut self, (sender, log): (Sender, LogSlot), page: &WholePage<'_>) {
+    pub fn refuse_page(&mut self, sender: Sender, log: LogSlot, page: &WholePage<'_>) {
         let (head, record, until) =
             (page.head(), *self.states.store.log(log), self.cx.now() + self.members.settle_time());
         self.cx.counters.state_refused += 1;
@@ -418,17 +419,17 @@ impl FullStore<'_> {
         if !self.cx.is_member() {
             return;
         }
-        self.apply_unsets_in((sender, log), page);
+        self.apply_unsets_in(sender, log, page);
         let first = record.needed_after(head.floor);
         if (head.beyond > 0 || first < head.base)
-            && let Some(after) = self.states.scans.begin(self.cx.now(), (record.id(), first), until)
+            && let Some(after) = self.states.scans.begin(self.cx.now(), record.id(), first, until)
         {
             ask_for_rest(self.cx, sender, record.id(), after);
         }
     }
 
     /// Carries out the tombstones and unsets of a page that lie above the watermark, without storing them.
-    pub fn apply_unsets_in(&mut self, (sender, log): (Sender, LogSlot), page: &WholePage<'_>) {
+    pub fn apply_unsets_in(&mut self, sender: Sender, log: LogSlot, page: &WholePage<'_>) {
         let id = self.states.store.log(log).id();
         if self.states.scans.advance(id, &page.head()) {
             ask_for_rest(self.cx, sender, id, page.head().upto);
@@ -487,7 +488,7 @@ impl FullStore<'_> {
             return false;
         }
         if is_own {
-            return self.states.cleaner(self.cx, self.members).rewrite_own(slot, (key, None));
+            return self.states.cleaner(self.cx, self.members).rewrite_own(slot, key, None);
         }
         if is_total {
             self.states.folds.dropped.first_total_dropped_at.get_or_insert(self.cx.now());

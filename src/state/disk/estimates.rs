@@ -259,13 +259,16 @@ impl Estimates {
         &mut self,
         store: &Store,
         budget: &mut Budget,
-        mut request: impl FnMut(LogId, (u64, u64)) -> bool,
+        mut request: impl FnMut(LogId, u64, u64) -> bool,
     ) -> bool {
         let Some(round) = self.doubt.as_mut().and_then(|doubt| doubt.round.as_mut()) else { return false };
-        let (Some(tour), mut requested) = (&mut round.tour, 0) else { return false };
+        let Some(tour) = &mut round.tour else { return false };
+        let mut requested = 0;
         loop {
-            if let Some((log, versions)) = round.found.filter(|_| round.is_found_whole) {
-                if requested == LOGS_AT_ONCE || !request(log, versions) {
+            if let Some((log, (after, upto))) = round.found
+                && round.is_found_whole
+            {
+                if requested == LOGS_AT_ONCE || !request(log, after, upto) {
                     return true;
                 }
                 (round.found, requested) = (None, requested + 1);
@@ -358,7 +361,7 @@ impl States {
             if gaps.has_any_from(peer) {
                 return cx.arm(Timer::AgeCheck, now + poll);
             }
-            let request = |log: LogId, versions| gaps.add_missing((log.owner, log.generation), versions, peer);
+            let request = |log, after, upto| gaps.add_missing(log, after, upto, peer);
             let mut budget = self.jobs.step();
             if self.estimates.request_next(&self.store, &mut budget, request) {
                 self.continue_fetching(cx, members);
@@ -396,7 +399,8 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (sender, transit): (Sender, Span),
+        sender: Sender,
+        transit: Span,
         page: &WholePage<'_>,
     ) {
         let (now, head, root) = (cx.now(), page.head(), self.root());

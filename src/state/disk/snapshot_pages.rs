@@ -78,7 +78,7 @@ impl Copier<'_> {
         let Log { owner, generation, complete, floor, .. } = *self.store.log(log);
         if complete > copied.complete {
             let next = self.next_to_copy(log, copied.complete);
-            copied.complete = self.copy_page((log, next), (copied.complete, complete), copied, out)?;
+            copied.complete = self.copy_page(log, next, copied.complete, complete, copied, out)?;
             return Ok(true);
         }
         let Some(tracker) = &mut self.store.tracker else { return Ok(false) };
@@ -86,7 +86,7 @@ impl Copier<'_> {
         let Some(after_gap) = self.next_after_gap(log, copied.complete) else { return Ok(true) };
         if let Some(slot) = after_gap {
             let version = self.store.get(slot).version();
-            self.copy_page((log, Some(slot)), (version - 1, version), copied, out)?;
+            self.copy_page(log, Some(slot), version - 1, version, copied, out)?;
             copied.has_gap = true;
             return Ok(true);
         }
@@ -135,8 +135,10 @@ impl Copier<'_> {
     /// Returns the version with which the page ends, which is at most `last`.
     fn copy_page(
         &mut self,
-        (log, mut next): (LogSlot, Option<EntrySlot>),
-        (base, last): (u64, u64),
+        log: LogSlot,
+        mut next: Option<EntrySlot>,
+        base: u64,
+        last: u64,
         copied: &mut CopiedLog,
         out: &mut Vec<u8>,
     ) -> Result<u64, EntrySlot> {
@@ -155,7 +157,7 @@ impl Copier<'_> {
                 break;
             }
             let is_full = visited == PAGE_ENTRIES || out.len() - begin >= PAGE_BYTES;
-            if let (Some(end), true) = (cursor, is_full) {
+            if is_full && let Some(end) = cursor {
                 head.upto = self.store.get(end).version();
                 break;
             }

@@ -157,7 +157,7 @@ impl<'b> ElementsWriter<'b> {
 
     /// Writes an element, and the generation and the version of the write that added it. Returns `None` if it does not
     /// fit, or if a removal was written already, because all elements come first.
-    pub fn add_element(&mut self, (generation, tag): (u32, u32), element: &[u8]) -> Option<()> {
+    pub fn add_element(&mut self, generation: u32, tag: u32, element: &[u8]) -> Option<()> {
         let (Ok(len), 0) = (u8::try_from(element.len()), self.buf[1]) else { return None };
         self.buf[0] = self.buf[0].checked_add(1)?;
         self.append(&generation.to_le_bytes())?;
@@ -212,10 +212,10 @@ mod tests {
     fn elements_and_removals_survive_a_round_trip() {
         let mut buf = [0xff; 64];
         let mut writer = ElementsWriter::new(&mut buf).expect("room");
-        writer.add_element((1, 7), b"seven").expect("room");
-        writer.add_element((1, 8), b"").expect("room");
+        writer.add_element(1, 7, b"seven").expect("room");
+        writer.add_element(1, 8, b"").expect("room");
         writer.add_removal(REMOVED).expect("room");
-        assert_eq!(writer.add_element((1, 9), b"late"), None, "removals have begun");
+        assert_eq!(writer.add_element(1, 9, b"late"), None, "removals have begun");
         let len = writer.finish();
         let content = &buf[..len];
         assert_eq!(Elements::of(content).collect::<Vec<_>>(), [(1, 7, &b"seven"[..]), (1, 8, &b""[..])]);
@@ -238,6 +238,6 @@ mod tests {
         assert_eq!(Removals::inexact_of(&taken_over[..len - 1]).collect::<Vec<_>>(), [REMOVED], "without the marker");
         let mut small = [0; 8];
         let mut writer = ElementsWriter::new(&mut small).expect("room");
-        assert_eq!(writer.add_element((1, 1), b"too long"), None);
+        assert_eq!(writer.add_element(1, 1, b"too long"), None);
     }
 }

@@ -32,16 +32,17 @@ impl MergeRule {
 /// than everything else, so this is a total order.
 #[must_use]
 pub fn greater(a: &[u8], b: &[u8]) -> bool {
-    let number = |bytes: &[u8]| {
-        let number = core::str::from_utf8(bytes).ok()?.trim().parse::<f64>().ok()?;
-        number.is_finite().then_some(number)
-    };
-    match (number(a), number(b)) {
+    match (finite_number(a), finite_number(b)) {
         (Some(x), Some(y)) => x.total_cmp(&y).then_with(|| a.cmp(b)).is_gt(),
         (Some(_), None) => true,
         (None, Some(_)) => false,
         (None, None) => a > b,
     }
+}
+
+fn finite_number(bytes: &[u8]) -> Option<f64> {
+    let number = core::str::from_utf8(bytes).ok()?.trim().parse::<f64>().ok()?;
+    number.is_finite().then_some(number)
 }
 
 const VERSION: usize = 6;
@@ -95,7 +96,8 @@ pub fn encode_steps<'a>(steps: impl Iterator<Item = Step<'a>> + Clone, room: usi
 pub fn steps_with<'a>(
     rule: MergeRule,
     steps: impl Iterator<Item = Step<'a>> + Clone,
-    (new, last): (&'a [u8], u64),
+    new: &'a [u8],
+    last: u64,
 ) -> impl Iterator<Item = Step<'a>> + Clone {
     let stays = move |step: &Step<'_>| rule.prefers(step.value, new);
     let from = steps.clone().find(|step| !stays(step)).map_or(last, |step| step.from);
@@ -125,7 +127,7 @@ mod tests {
     #[test]
     fn a_write_replaces_the_steps_that_it_reaches() {
         let held = [step(2, "50"), step(4, "30"), step(7, "10")];
-        let after = |new: &'static str| steps_with(MergeRule::Max, held.into_iter(), (new.as_bytes(), 9));
+        let after = |new: &'static str| steps_with(MergeRule::Max, held.into_iter(), new.as_bytes(), 9);
         assert!(after("5").eq([held[0], held[1], held[2], step(9, "5")]));
         assert!(after("30").eq([held[0], step(4, "30")]));
         assert!(after("60").eq([step(2, "60")]));

@@ -201,7 +201,7 @@ impl Walk {
         self.span_end = Some(to);
         let mut is_new = self.missing.fill(from, to);
         if to > self.copied_to {
-            self.missing.add((self.copied_to, from), part.saturating_sub(self.last_part + 1).max(1));
+            self.missing.add(self.copied_to, from, part.saturating_sub(self.last_part + 1).max(1));
             (self.copied_to, self.last_part, is_new) = (to, part, true);
         }
         if is_new {
@@ -222,7 +222,7 @@ impl Walk {
     pub fn on_page_after_gap(&mut self, head: &StateHead, held: u64) {
         let at = |after| StatePoint { owner: head.owner, life: head.life, after };
         if self.missing.any_between(at(held), at(head.base)) {
-            self.missing.add((at(head.base), at(head.upto)), 1);
+            self.missing.add(at(head.base), at(head.upto), 1);
         }
     }
 
@@ -282,7 +282,7 @@ impl MissingRanges {
     }
 
     /// Records that everything between two points was lost. `datagrams` is the number of lost datagrams.
-    pub(super) fn add(&mut self, (from, to): (StatePoint, StatePoint), datagrams: u8) {
+    pub(super) fn add(&mut self, from: StatePoint, to: StatePoint, datagrams: u8) {
         if from >= to {
             return;
         }
@@ -303,9 +303,9 @@ impl MissingRanges {
             filled = true;
             self.ranges.remove(index);
             let left = range.datagrams.saturating_sub(1).max(1);
-            for rest in [(range.from, from), (to, range.to)] {
-                if rest.0 < rest.1 {
-                    self.add(rest, left);
+            for (start, end) in [(range.from, from), (to, range.to)] {
+                if start < end {
+                    self.add(start, end, left);
                     index += 1;
                 }
             }
@@ -388,8 +388,8 @@ mod tests {
         ];
         for (from, to, expected, filled, because) in cases {
             let mut ranges = MissingRanges::default();
-            ranges.add((at(30), at(40)), 1);
-            ranges.add((at(10), at(20)), 1);
+            ranges.add(at(30), at(40), 1);
+            ranges.add(at(10), at(20), 1);
             assert_eq!(ranges.fill(at(from), at(to)), filled, "{because}");
             assert_eq!(left(&ranges), expected, "{because}");
         }
@@ -398,7 +398,7 @@ mod tests {
     #[test]
     fn the_number_of_ranges_is_bounded() {
         let mut ranges = MissingRanges::default();
-        (0..100).for_each(|nth| ranges.add((at(10 * nth), at(10 * nth + 5)), 1));
+        (0..100).for_each(|nth| ranges.add(at(10 * nth), at(10 * nth + 5), 1));
         assert_eq!(ranges.len(), MISSING_RANGES_MAX);
         // This splits a range in two. There is no room for the second half, so it is forgotten.
         assert!(ranges.fill(at(2), at(3)));

@@ -52,7 +52,8 @@ impl States {
     pub(crate) fn write_state_walk(
         &mut self,
         cx: &mut Context,
-        (from, datagrams): (StatePoint, u8),
+        from: StatePoint,
+        datagrams: u8,
         writer: &mut Writer<'_>,
     ) {
         if let Some(walk) = self.first_copy.walk() {

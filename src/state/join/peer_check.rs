@@ -202,7 +202,7 @@ impl PeerCheck {
 
     /// Handles a listing of the member, which covers the owners from `first` to `last`. Returns whether the check has
     /// succeeded by it.
-    pub fn on_listing(&mut self, (first, last): (NodeId, NodeId), lacks_nothing: bool) -> bool {
+    pub fn on_listing(&mut self, first: NodeId, last: NodeId, lacks_nothing: bool) -> bool {
         let Some(check) = self.0.as_mut().filter(|check| check.step == Step::Root) else { return false };
         let continues = lacks_nothing && (first.as_u64() == 0 || first.as_u64() == check.listed_below);
         let next = if continues { last.as_u64().checked_add(1) } else { Some(0) };
@@ -268,8 +268,8 @@ mod tests {
         for (scope, first, lacks_nothing, agrees, reason) in cases {
             let (mut check, peer) = (PeerCheck::default(), (MemberSlot::FIRST, BootId::from_u64(1)));
             check.begin(Instant::ZERO, &mut Rng::from_seed(1), (&store, id(1)), peer, scope);
-            assert!(!check.on_listing((id(0), id(9)), true));
-            assert_eq!(check.on_listing((id(first), id(u64::MAX)), lacks_nothing), agrees, "{reason}");
+            assert!(!check.on_listing(id(0), id(9), true));
+            assert_eq!(check.on_listing(id(first), id(u64::MAX), lacks_nothing), agrees, "{reason}");
             assert_eq!(check.take_agreed().is_some(), agrees, "{reason}");
         }
     }

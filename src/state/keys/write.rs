@@ -79,7 +79,7 @@ pub(crate) enum Room {
 }
 
 /// Converts a time to live to milliseconds, where 0 means none.
-pub(crate) fn ttl_ms(ttl: Option<Span>) -> u32 {
+fn ttl_ms(ttl: Option<Span>) -> u32 {
     ttl.map_or(0, |ttl| u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX).max(1))
 }
 

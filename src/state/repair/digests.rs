@@ -305,7 +305,7 @@ impl OwnLogs<'_> {
         let recent = self.member_for.min(self.settle * FOLLOWED_SETTLE_TIMES);
         // An old entry arrives without its age, and then looks as if it had just settled.
         let is_current = last.stage() == EntryStage::Settling || theirs.complete <= record.complete;
-        last.born.age(self.now) < recent && is_current && !self.gaps.has((record.owner, record.generation))
+        last.born.age(self.now) < recent && is_current && !self.gaps.has(record.id())
     }
 
     /// Whether a digest matches only one log, and its watermark covers the entries that have settled here.

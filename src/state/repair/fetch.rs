@@ -381,6 +381,7 @@ impl GapSearch {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::store::LogId;
     use crate::types::NodeId;
 
     #[test]
@@ -394,7 +395,7 @@ mod tests {
         ];
         for (fruitless, is_up, step, reason) in cases {
             let (mut gaps, peer) = (Gaps::new(Instant::ZERO), (MemberSlot::FIRST, BootId::from_u64(1)));
-            assert!(gaps.add_missing((NodeId::from_u64(1), 1), (0, 5), MemberSlot::FIRST));
+            assert!(gaps.add_missing(LogId { owner: NodeId::from_u64(1), generation: 1 }, 0, 5, MemberSlot::FIRST));
             let request = Request { fruitless, requested: 4, outstanding: 4, ..Request::none(Instant::ZERO, peer, 0) };
             let mut fetching = Fetching { request: Some(request), ..Fetching::new() };
             assert_eq!(fetching.step_after_timeout(&mut gaps, is_up), step(request), "{reason}");

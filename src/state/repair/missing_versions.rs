@@ -52,6 +52,10 @@ enum Fallback {
 }
 
 impl IncompleteLog {
+    const fn id(&self) -> LogId {
+        LogId { owner: self.owner, generation: self.generation }
+    }
+
     /// Whether the log is known only from a peer's digest, which has just a part of its owner's id.
     const fn is_known_from_listing(&self) -> bool {
         self.owner.as_u64() & UNLISTED == 0
@@ -109,13 +113,13 @@ impl Gaps {
     }
 
     /// Whether a log has gaps.
-    pub fn has(&self, (owner, generation): (NodeId, u32)) -> bool {
-        self.logs.iter().any(|log| (log.owner, log.generation) == (owner, generation))
+    pub fn has(&self, id: LogId) -> bool {
+        self.logs.iter().any(|log| log.id() == id)
     }
 
     /// Returns the index of a log that has gaps. If the log was known only from a listing, records its full identity.
     pub fn find(&mut self, owner: NodeId, generation: u32) -> Option<usize> {
-        let index = self.logs.iter().position(|log| (log.owner, log.generation) == (owner, generation));
+        let index = self.logs.iter().position(|log| log.id() == LogId { owner, generation });
         if index.is_some() || self.logs.is_empty() {
             return index;
         }
@@ -128,12 +132,8 @@ impl Gaps {
 
     /// Records that the versions after `after` and up to `upto` are missing, except for those that are already recorded
     /// as held. `supplier` is the member that has them. Returns `false` if the table is full.
-    pub fn add_missing(
-        &mut self,
-        (owner, generation): (NodeId, u32),
-        (after, upto): (u64, u64),
-        supplier: MemberSlot,
-    ) -> bool {
+    pub fn add_missing(&mut self, id: LogId, after: u64, upto: u64, supplier: MemberSlot) -> bool {
+        let LogId { owner, generation } = id;
         let Some(index) = self.find(owner, generation) else {
             if after >= upto {
                 // The peer lists a log of which it holds nothing.
@@ -179,12 +179,12 @@ impl Gaps {
     /// Like [`Self::add_missing`], for versions before a page of `sender`. Returns `false` also if there was no room
     /// for an entry lately. The versions that a listing shows are requested even then. These requests stay few, because
     /// comparisons that repair nothing become more and more rare.
-    pub fn add_before_page(&mut self, now: Instant, sender: Sender, log: (NodeId, u32), versions: (u64, u64)) -> bool {
+    pub fn add_before_page(&mut self, now: Instant, sender: Sender, id: LogId, after: u64, upto: u64) -> bool {
         if now < self.paused_until {
-            let covers = |log: &IncompleteLog| log.held_upto <= versions.0 && versions.1 < log.known_upto;
-            return self.find(log.0, log.1).is_some_and(|index| covers(&self.logs[index]));
+            let covers = |log: &IncompleteLog| log.held_upto <= after && upto < log.known_upto;
+            return self.find(id.owner, id.generation).is_some_and(|index| covers(&self.logs[index]));
         }
-        self.add_missing(log, versions, sender.slot.unwrap_or(MemberSlot::NONE))
+        self.add_missing(id, after, upto, sender.slot.unwrap_or(MemberSlot::NONE))
     }
 
     /// Records the gap of a log that has entries above its watermark, unless the log is recorded already. Returns
@@ -193,7 +193,7 @@ impl Gaps {
         let (log, last) = (store.log(slot), store.last_version(slot));
         last > log.complete
             && self.find(log.owner, log.generation).is_none()
-            && self.add_missing((log.owner, log.generation), (log.complete, last), supplier)
+            && self.add_missing(log.id(), log.complete, last, supplier)
     }
 
     /// Lets received pages lead to no requests before this time.
@@ -256,7 +256,7 @@ impl Gaps {
 
     /// Records that a page with the versions after `base` and up to `upto` has arrived. `floor` is the version up to
     /// which the sender may have forgotten tombstones.
-    pub fn fill(&mut self, index: usize, (base, upto): (u64, u64), floor: u64) {
+    pub fn fill(&mut self, index: usize, base: u64, upto: u64, floor: u64) {
         debug_assert!(base < upto);
         let known_upto = self.logs[index].known_upto;
         if base > known_upto && !self.add_gap(index, known_upto, base) {
@@ -296,8 +296,8 @@ impl Gaps {
     }
 
     /// Whether a log is recorded here, and no version after `after` and up to `upto` is missing.
-    pub fn is_held(&self, (owner, generation): (NodeId, u32), (after, upto): (u64, u64)) -> bool {
-        let index = self.logs.iter().position(|log| (log.owner, log.generation) == (owner, generation));
+    pub fn is_held(&self, id: LogId, (after, upto): (u64, u64)) -> bool {
+        let index = self.logs.iter().position(|log| log.id() == id);
         index.is_some_and(|index| upto <= self.logs[index].known_upto && !self.is_any_missing(index, (after, upto)))
     }
 
@@ -371,8 +371,8 @@ impl Gaps {
     }
 
     /// Whether no version of a log after `base` and up to `upto` is missing here.
-    pub fn has_all_between(&self, log: &Log, (base, upto): (u64, u64)) -> bool {
-        upto <= log.complete || self.is_held((log.owner, log.generation), (base, upto))
+    pub fn has_all_between(&self, log: &Log, base: u64, upto: u64) -> bool {
+        upto <= log.complete || self.is_held(log.id(), (base, upto))
     }
 
     /// Whether a long page with these versions has to be reassembled. That may be so even if its entry is stored: the
@@ -380,19 +380,19 @@ impl Gaps {
     pub fn needs_long_page(&mut self, log: &Log, versions: (u64, u64)) -> bool {
         let &Log { owner, generation, complete, .. } = log;
         match self.find(owner, generation) {
-            Some(_) => !self.is_held((owner, generation), versions),
+            Some(_) => !self.is_held(LogId { owner, generation }, versions),
             None => complete < versions.1,
         }
     }
 
     /// Records that a peer has sent back a part of this node's own log: the versions after `base` and up to `upto`. If
     /// this node has requested the log because the peer's copy differs, it does not request this part again.
-    pub fn note_compared(&mut self, (owner, generation): (NodeId, u32), (base, upto): (u64, u64)) {
-        let Some(index) = self.find(owner, generation) else { return };
+    pub fn note_compared(&mut self, id: LogId, base: u64, upto: u64) {
+        let Some(index) = self.find(id.owner, id.generation) else { return };
         let requested_upto = self.get(index).known_upto;
         let upto = upto.min(requested_upto);
         if base < upto {
-            self.fill(index, (base, upto), 0);
+            self.fill(index, base, upto, 0);
         }
         if self.complete_upto(index) == requested_upto {
             self.forget(index);
@@ -406,6 +406,10 @@ mod tests {
     use crate::types::Rng;
 
     const SUPPLIER: MemberSlot = MemberSlot::new(3);
+
+    fn log_of(n: u64) -> LogId {
+        LogId { owner: owner(n), generation: 1 }
+    }
 
     fn owner(n: u64) -> NodeId {
         // A listing omits the lowest bits of an id. They must not all be zero here.
@@ -429,10 +433,10 @@ mod tests {
             ((70, 80), vec![(10, 50), (50, 70)], 10, "what lies further on"),
             ((0, 10), vec![(10, 50)], 10, "what was held before"),
         ];
-        for (page, left, reached, because) in cases {
+        for ((base, upto), left, reached, because) in cases {
             let mut gaps = Gaps::new(Instant::ZERO);
-            assert!(gaps.add_missing((owner(1), 1), (10, 50), SUPPLIER));
-            gaps.fill(0, page, 0);
+            assert!(gaps.add_missing(log_of(1), 10, 50, SUPPLIER));
+            gaps.fill(0, base, upto, 0);
             // Two adjacent gaps are merged.
             let left = if left == [(10, 50), (50, 70)] { vec![(10, 70)] } else { left };
             assert_eq!((missing(&mut gaps), gaps.complete_upto(0)), (left, reached), "{because}");
@@ -444,11 +448,11 @@ mod tests {
         let mut rng = Rng::from_seed(11);
         for _ in 0..200 {
             let mut gaps = Gaps::new(Instant::ZERO);
-            assert!(gaps.add_missing((owner(1), 1), (100, 1_100), SUPPLIER));
+            assert!(gaps.add_missing(log_of(1), 100, 1_100, SUPPLIER));
             let mut pages: Vec<(u64, u64)> = (0..100).map(|n| (100 + 10 * n, 110 + 10 * n)).collect();
             while !pages.is_empty() {
-                let page = pages.swap_remove(rng.below(pages.len() as u32) as usize);
-                gaps.fill(0, page, 0);
+                let (base, upto) = pages.swap_remove(rng.below(pages.len() as u32) as usize);
+                gaps.fill(0, base, upto, 0);
                 let lowest = pages.iter().map(|(base, _)| *base).min().unwrap_or(1_100);
                 assert_eq!(gaps.complete_upto(0), lowest);
             }
@@ -459,21 +463,21 @@ mod tests {
     #[test]
     fn full_tables_still_request_every_gap() {
         let mut gaps = Gaps::new(Instant::ZERO);
-        assert!(gaps.add_missing((owner(1), 1), (0, 10_000), SUPPLIER));
-        (0..1_000).for_each(|n| gaps.fill(0, (10 * n + 5, 10 * n + 6), 0));
+        assert!(gaps.add_missing(log_of(1), 0, 10_000, SUPPLIER));
+        (0..1_000).for_each(|n| gaps.fill(0, 10 * n + 5, 10 * n + 6, 0));
         assert_eq!(gaps.gaps.len(), GAPS_MAX);
         let asked = missing(&mut gaps);
         let is_asked = |version| asked.iter().any(|(after, upto)| (after + 1..=*upto).contains(&version));
         assert!((1..=10_000).filter(|version| version % 10 != 6).all(is_asked));
         let mut full = Gaps::new(Instant::ZERO);
-        let opened = (1..=200).filter(|n| full.add_missing((owner(*n), 1), (0, 1), SUPPLIER)).count();
+        let opened = (1..=200).filter(|n| full.add_missing(log_of(*n), 0, 1, SUPPLIER)).count();
         assert_eq!(opened, LOGS_MAX);
     }
 
     #[test]
     fn closing_a_log_removes_its_gaps() {
         let mut gaps = Gaps::new(Instant::ZERO);
-        (1..=3).for_each(|n| assert!(gaps.add_missing((owner(n), 1), (0, 10 * n), SUPPLIER)));
+        (1..=3).for_each(|n| assert!(gaps.add_missing(log_of(n), 0, 10 * n, SUPPLIER)));
         gaps.forget(0);
         assert_eq!(missing(&mut gaps), [(0, 30), (0, 20)]);
         assert_eq!((gaps.find(owner(1), 1), gaps.find(owner(3), 1)), (None, Some(0)));
@@ -487,8 +491,8 @@ mod tests {
     fn the_first_page_identifies_the_log() {
         let mut gaps = Gaps::new(Instant::ZERO);
         let (id, generation) = (owner(5), 0x35);
-        let listed = (LogDigest::alike(id).0, u32::from(LogDigest::life_of(generation)));
-        assert!(gaps.add_missing(listed, (0, 70), SUPPLIER));
+        let listed = LogId { owner: LogDigest::alike(id).0, generation: LogDigest::life_of(generation).into() };
+        assert!(gaps.add_missing(listed, 0, 70, SUPPLIER));
         assert_eq!(gaps.find(owner(6), generation), None);
         assert_eq!(gaps.find(id, generation + 1), None);
         let index = gaps.find(id, generation).expect("it is this one");
@@ -499,11 +503,11 @@ mod tests {
     fn only_the_logs_of_the_asked_supplier_are_progress() {
         let (mut gaps, suppliers) = (Gaps::new(Instant::ZERO), [MemberSlot::new(1), MemberSlot::new(2)]);
         for (n, supplier) in (1..).zip(suppliers) {
-            assert!(gaps.add_missing((owner(n), 1), (0, 9), supplier));
+            assert!(gaps.add_missing(log_of(n), 0, 9, supplier));
         }
         gaps.note_request(suppliers[0]);
         for (index, n, fills) in [(1, 2, 0), (0, 1, 2)] {
-            gaps.fill(index, (0, 1), 0);
+            gaps.fill(index, 0, 1, 0);
             gaps.note_chunk(LogId { owner: owner(n), generation: 1 });
             assert_eq!(gaps.fills(), fills, "log {n}");
         }

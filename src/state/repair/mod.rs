@@ -14,6 +14,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
 use crate::members::Members;
 use crate::members::zones::link_budget::RepairKind;
+use crate::state::store::LogId;
 use crate::state::{States, answer, named_log, push_answer, sends_per_entry};
 use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{
@@ -204,7 +205,8 @@ impl States {
         &mut self,
         cx: &mut Context,
         outgoing: &Outgoing,
-        (first, back): (NodeId, bool),
+        first: NodeId,
+        back: bool,
         writer: &mut Writer<'_>,
     ) {
         let mut head = RawStateListing::new(first, first, cx.rng.next_u32(), cx.params.state_mode, back);
@@ -212,7 +214,9 @@ impl States {
         cx.counters.sent_one(Kind::StateListing);
         // A listing is useless if there is no budget for the pages that follow from it. So keep half of the budget for
         // pages, and leave the remaining buckets to the next comparison.
-        if let (Some(first), true) = (rest, has_budget_for_pages(cx)) {
+        if let Some(first) = rest
+            && has_budget_for_pages(cx)
+        {
             push_listing(cx, Outgoing { message: Message::StateListing { first, back }, ..*outgoing });
         }
     }
@@ -237,7 +241,7 @@ impl States {
         let is_checked = !head.is_back() && self.peer_check.peer() == Some(slot);
         let is_enough =
             if self.peer_check.handover_peer().is_some() { response.neither_lacks } else { response.lacks_nothing };
-        if is_checked && self.peer_check.on_listing((head.first(), head.last()), is_enough) {
+        if is_checked && self.peer_check.on_listing(head.first(), head.last(), is_enough) {
             cx.arm(Timer::StateCheck, now);
         }
         if response.may_show_namesake {
@@ -258,7 +262,7 @@ impl States {
         }
         for (want, upto) in &response.missing {
             // If there is no room to record these missing versions, the next comparison finds them again.
-            self.gaps.add_missing((want.owner, want.life), (want.after, *upto), slot);
+            self.gaps.add_missing(LogId { owner: want.owner, generation: want.life }, want.after, *upto, slot);
         }
         // Requests that are queued together share a datagram.
         response.requests.iter().for_each(|&want| answer(cx, sender, Message::StateWant { want }));

@@ -209,7 +209,8 @@ impl Serving {
         &mut self,
         now: Instant,
         store: &Store,
-        (sender, slot): (&Sender, MemberSlot),
+        sender: &Sender,
+        slot: MemberSlot,
         wants: &[RawStateWant],
     ) -> bool {
         let mut transfer = match self.find(sender) {
@@ -366,7 +367,7 @@ impl States {
     /// Handles requests for everything after a version.
     pub(crate) fn on_state_wants(&mut self, cx: &mut Context, sender: Sender, wants: &[RawStateWant]) {
         let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) else { return };
-        let has_room = self.serving.on_wants(cx.now(), &self.store, (&sender, slot), wants);
+        let has_room = self.serving.on_wants(cx.now(), &self.store, &sender, slot, wants);
         cx.counters.budget_held += u64::from(!has_room);
     }
 
@@ -392,7 +393,7 @@ impl States {
     pub(crate) fn write_state_part(&mut self, cx: &mut Context, index: u8, writer: &mut Writer<'_>) {
         let index = usize::from(index);
         while let Some(cursor) = self.serving.cursor(index) {
-            let Some(sent) = self.write_range(cx, writer, (index, cursor)) else { break };
+            let Some(sent) = self.write_range(cx, writer, index, cursor) else { break };
             if !self.serving.advance(index, sent) {
                 break;
             }
@@ -402,7 +403,7 @@ impl States {
     }
 
     /// Writes as much of a requested range as fits. Returns `None` if the range has to begin the next datagram.
-    fn write_range(&mut self, cx: &mut Context, writer: &mut Writer<'_>, (index, at): (usize, Cursor)) -> Option<Sent> {
+    fn write_range(&mut self, cx: &mut Context, writer: &mut Writer<'_>, index: usize, at: Cursor) -> Option<Sent> {
         let StateRange { owner, life: generation, after, upto } = at.range;
         let Some(log) = self.store.find_log(owner, generation) else { return Some(Sent::All) };
         let upto = upto.min(self.store.log(log).complete);
@@ -424,7 +425,7 @@ impl States {
             None if writer.needed() > writer.datagram_len() => {
                 let entry = self.store.first_after(log, after);
                 let upto = entry.map_or(upto, |slot| self.store.get(slot).version());
-                let write = |slot| self.write_piece(cx.now(), writer, slot, (after, at.chunks_sent));
+                let write = |slot| self.write_piece(cx.now(), writer, slot, after, at.chunks_sent);
                 let (chunks, is_last) = entry.map_or((0, true), write);
                 Some(Sent::Piece { upto, entry, chunks, is_last })
             }
@@ -491,7 +492,7 @@ impl States {
             // The entry is too long for one datagram. Its first piece shows the peer that there is a version to
             // request.
             if let Some(slot) = self.store.first_after(log, base) {
-                let _chunks = self.write_piece(now, writer, slot, (base, 0));
+                let _chunks = self.write_piece(now, writer, slot, base, 0);
             }
         }
         true

@@ -8,6 +8,7 @@
 //! travel separately, and while a node holds both values, the ephemeral one *covers* the durable one.
 
 use super::values::Held;
+use super::write::Change;
 use super::writer_logs::Role;
 use super::{SharedOp, SharedWrite};
 use crate::bounded::EntrySlot;
@@ -118,7 +119,7 @@ impl States {
 impl DurableAttributes<'_> {
     /// Sets a durable attribute of this node. The caller has checked the key and the length of the value.
     pub fn set_durable(&mut self, write: &Write<'_>, value: &[u8]) -> Result<(), Refusal> {
-        write_durable(self.states, self.cx, self.members, (write.key, write.class), Content::Value(value), write.ttl)
+        write_durable(self.states, self.cx, self.members, write.key, write.class, Content::Value(value), write.ttl)
     }
 
     /// Removes the durable value of an attribute of this node. Returns whether it had one.
@@ -126,7 +127,7 @@ impl DurableAttributes<'_> {
         if self.states.reader().durable_value(self.cx.me.id, key).is_none() {
             return Ok(false);
         }
-        write_durable(self.states, self.cx, self.members, (key, class), Content::Unset, None).map(|()| true)
+        write_durable(self.states, self.cx, self.members, key, class, Content::Unset, None).map(|()| true)
     }
 
     /// Notes a received contribution that has taken effect. If it is to an attribute of this node, its deadline becomes due.
@@ -153,7 +154,7 @@ impl DurableAttributes<'_> {
             Content::Value(_) | Content::Unset => None,
         };
         let written = check_phase(self.cx).and_then(|()| {
-            write_durable(self.states, self.cx, self.members, (key.as_bytes(), Class::Normal), content, ttl)
+            write_durable(self.states, self.cx, self.members, key.as_bytes(), Class::Normal, content, ttl)
         });
         if self.states.store.still_holds(slot, &entry) {
             self.states.settle_or_schedule(self.cx, self.members, slot);
@@ -169,7 +170,8 @@ fn write_durable(
     states: &mut States,
     cx: &mut Context,
     members: &Members,
-    (key, class): (&[u8], Class),
+    key: &[u8],
+    class: Class,
     content: Content<'_>,
     ttl: Option<Span>,
 ) -> Result<(), Refusal> {
@@ -188,7 +190,7 @@ fn write_durable(
             Content::Unset => SharedOp::Unset,
         };
         let write = SharedWrite { op, ..write };
-        states.reader().encode_write(cx, members, log, (&write, head, &[]), buf)
+        states.reader().encode_write(cx, members, log, Change { write: &write, additions: &[] }, head, buf)
     })?;
     if is_whole { Ok(()) } else { states.retract_the_rest(cx, members, &write) }
 }

@@ -101,7 +101,7 @@ impl<'a> Reader<'a> {
 
     /// Whether no entry of a log can turn up any more that has something of `write`, given that the store has none. `age` is
     /// that of the removal.
-    fn is_gone_for_good(self, cx: &Context, members: &Members, (key, write): (&[u8], Stamp), age: Span) -> bool {
+    fn is_gone_for_good(self, cx: &Context, members: &Members, key: &[u8], write: Stamp, age: Span) -> bool {
         let (now, settle, id) = (cx.now(), members.settle_time(), write.log());
         let Some(log) = self.store.find_log(id.owner, id.generation) else {
             return id.kind() != LogKind::Named || age >= cx.params.down_retention;
@@ -139,9 +139,16 @@ impl<'a> Reader<'a> {
 
     /// Whether all members should have seen that a log has dropped an element which this node no longer holds. A removal
     /// ends with a write of its remover, so this node decides for all. `age` is that of the removal.
-    pub(super) fn is_gone_everywhere(self, cx: &Context, members: &Members, added: (&[u8], Stamp), age: Span) -> bool {
+    pub(super) fn is_gone_everywhere(
+        self,
+        cx: &Context,
+        members: &Members,
+        key: &[u8],
+        added: Stamp,
+        age: Span,
+    ) -> bool {
         let has_spread = |slot| self.is_at_all_members(cx, slot) || age >= members.settle_time() * CLEANED_AFTER;
-        self.later_entry(added.0, added.1).map_or_else(|| self.is_gone_for_good(cx, members, added, age), has_spread)
+        self.later_entry(key, added).map_or_else(|| self.is_gone_for_good(cx, members, key, added, age), has_spread)
     }
 
     /// Whether a set remains without one of its entries, since an empty set is a value.
@@ -177,9 +184,8 @@ impl<'a> Reader<'a> {
         while let Some(slot) = group.get(next) {
             let held = self.held_at(*slot).filter(|held| self.has_only_removals(cx, members, *held))?;
             let age = self.store.get(held.slot).born.age(cx.now());
-            let is_needed = |dot: &Dot| {
-                self.needs_removal(cx, members, (held.key, *dot), age) && !self.is_repeated(cx, &held, *dot)
-            };
+            let is_needed =
+                |dot: &Dot| self.needs_removal(cx, members, held.key, *dot, age) && !self.is_repeated(cx, &held, *dot);
             for dot in Removals::of(held.content).filter(is_needed) {
                 let holder =
                     self.contribution_in(dot.log(), held.key).filter(|it| it.stamp.version >= dot.tag.into())?;
@@ -316,7 +322,7 @@ impl Cleaner<'_> {
     fn check_unset(&mut self, slot: EntrySlot) -> Outcome {
         let (keys, born) = (self.states.reader(), self.states.store.get(slot).born);
         let Some(unset) = keys.held_at(slot) else { return Outcome::Stays };
-        let is_gone = |named| keys.is_gone_for_good(self.cx, self.members, (unset.key, named), born.age(self.cx.now()));
+        let is_gone = |named| keys.is_gone_for_good(self.cx, self.members, unset.key, named, born.age(self.cx.now()));
         let has_shown = self.states.store.removals.contains(slot);
         if keys.is_needed_unset(unset.key, unset.stamp, &unset) || !(has_shown || unset.named_stamps().all(is_gone)) {
             self.states.store.removals.remove(slot);
@@ -361,20 +367,20 @@ impl Cleaner<'_> {
         let outcome = match cleaned.unwrap_or(Cleaned::Unchanged) {
             Cleaned::Unchanged if self.states.store.shape_of(slot).is_some_and(Shape::has_removals) => Outcome::Waits,
             Cleaned::Unchanged => Outcome::Stays,
-            Cleaned::Tombstone => self.replace_own(slot, (key, None)),
-            Cleaned::Rewritten(len) => self.replace_own(slot, (key, Some(&scratch[..len]))),
+            Cleaned::Tombstone => self.replace_own(slot, key, None),
+            Cleaned::Rewritten(len) => self.replace_own(slot, key, Some(&scratch[..len])),
         };
         self.states.scratch = scratch;
         debug_assert!(outcome == Outcome::Gone || self.states.store.still_holds(slot, &entry));
         outcome
     }
 
-    fn replace_own(&mut self, slot: EntrySlot, new: (&[u8], Option<&[u8]>)) -> Outcome {
-        if self.rewrite_own(slot, new) { Outcome::Gone } else { Outcome::Waits }
+    fn replace_own(&mut self, slot: EntrySlot, key: &[u8], value: Option<&[u8]>) -> Outcome {
+        if self.rewrite_own(slot, key, value) { Outcome::Gone } else { Outcome::Waits }
     }
 
     /// Replaces a contribution of this process by a value or a tombstone. Returns whether that was possible.
-    pub fn rewrite_own(&mut self, slot: EntrySlot, (key, value): (&[u8], Option<&[u8]>)) -> bool {
+    pub fn rewrite_own(&mut self, slot: EntrySlot, key: &[u8], value: Option<&[u8]>) -> bool {
         let (entry, last) = (*self.states.store.get(slot), self.states.writers.last);
         let nature = Nature { removed: value.is_none(), ..entry.nature() };
         let new = NewEntry { key, value: value.unwrap_or(&[]), nature, ttl: None };

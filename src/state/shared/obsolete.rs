@@ -281,7 +281,8 @@ impl States {
             if core::mem::replace(&mut has_progress, true) && budget.left() == 0 {
                 return false;
             }
-            [slot, expired].into_iter().for_each(|slot| budget.spend_on(&self.store, slot));
+            budget.spend_on(&self.store, slot);
+            budget.spend_on(&self.store, expired);
             let is_own = self.writers.is_writable(&self.store, self.store.stamp_of(slot).log());
             let going: &[EntrySlot] = if is_own { &[slot] } else { &[slot, expired] };
             if !Descent::drop_targets_within(self, cx, going, None, budget) {
@@ -301,25 +302,21 @@ impl States {
     /// they stay overwritten if they do arrive. Only the reachable member with the lowest id writes that entry.
     fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
         let Some(held) = self.reader().held_at(expired) else { return };
-        let is_unseen = |states: &Self, held: &Held<'_>, stamp: &Stamp| {
-            let keys = states.reader();
-            keys.is_unseen(stamp) && keys.superseders(held.key, *stamp).all(|other| other.slot == held.slot)
-        };
         let is_first = || {
             let Members { table, zones, .. } = members;
             zones.ring().first_from(table, NodeId::from_u64(0), zones.reachable_groups(), |_| true) == Some(LOCAL_SLOT)
         };
-        let is_needed = cx.is_member() && held.named_stamps().any(|stamp| is_unseen(self, &held, &stamp)) && is_first();
+        let is_needed = cx.is_member()
+            && held.named_stamps().any(|stamp| is_unseen_target(self.reader(), &held, &stamp))
+            && is_first();
         if !is_needed {
             return;
         }
         let key = Key::of_entry(held.key);
-        let written = self.retract(cx, members, (key.as_bytes(), Class::Normal), |states, writer| {
-            let mut targets = states
-                .reader()
-                .held_at(expired)
-                .into_iter()
-                .flat_map(|held| held.named_stamps().filter(move |stamp| is_unseen(states, &held, stamp)));
+        let written = self.retract(cx, members, key.as_bytes(), Class::Normal, |states, writer| {
+            let mut targets = states.reader().held_at(expired).into_iter().flat_map(|held| {
+                held.named_stamps().filter(move |stamp| is_unseen_target(states.reader(), &held, stamp))
+            });
             targets.all(|stamp| writer.add_stamp(stamp).is_some())
         });
         cx.counters.state_refused += u64::from(written.is_err());
@@ -328,7 +325,7 @@ impl States {
     /// Replaces a contribution of this process by a tombstone. Returns whether that was possible.
     fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
         let key = Key::of_entry(self.store.key(slot));
-        self.cleaner(cx, members).rewrite_own(slot, (key.as_bytes(), None))
+        self.cleaner(cx, members).rewrite_own(slot, key.as_bytes(), None)
     }
 }
 
@@ -344,4 +341,9 @@ fn may_be_cut_off(cx: &Context, members: &Members, age: Span) -> bool {
     let is_unchecked = is_restored && (!cx.life.has_caught_up() || cx.uptime() < patience);
     // The checkpoint of the other side arrives only some time after the partition has healed.
     is_unheard || may_learn_it || is_unchecked || cx.life.stranding.was_in_minority(now, patience)
+}
+
+/// Whether a write has not arrived here, and no other entry than `held` overwrites it.
+fn is_unseen_target(keys: Reader<'_>, held: &Held<'_>, write: &Stamp) -> bool {
+    keys.is_unseen(write) && keys.superseders(held.key, *write).all(|other| other.slot == held.slot)
 }

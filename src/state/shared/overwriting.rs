@@ -96,7 +96,8 @@ impl Reader<'_> {
         self,
         members: &Members,
         log: LogId,
-        (key, head): (&[u8], &ContributionHead),
+        key: &[u8],
+        head: &ContributionHead,
         writer: &mut ContributionWriter<'_>,
     ) -> Overwritten {
         // The same log's previous entry for the key is replaced implicitly, and need not be listed.
@@ -231,7 +232,8 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (key, class): (&[u8], Class),
+        key: &[u8],
+        class: Class,
         name: impl FnOnce(&Self, &mut ContributionWriter<'_>) -> bool,
     ) -> Result<(), Refusal> {
         let head = ContributionHead { absent: true, retracts: true, ..ContributionHead::of_value(MergeRule::Counter) };
@@ -244,7 +246,7 @@ impl States {
             let log = self.writers.log_to_write(cx, &self.store, Role::Unsets);
             let entry = NewEntry { key, value: &scratch[..len], nature, ttl: None };
             self.write_to_log(cx, members, log, entry, Room::ToWrite)?;
-            self.writers.keep_log_open(&self.store, (log, key), true);
+            self.writers.keep_log_open(&self.store, log, key, true);
             Ok(())
         });
         self.scratch = scratch;

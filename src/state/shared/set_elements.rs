@@ -145,7 +145,8 @@ impl<'a> Reader<'a> {
         cx: &Context,
         members: &Members,
         next: Stamp,
-        (write, additions): (&SharedWrite<'_>, &[Dot]),
+        write: &SharedWrite<'_>,
+        additions: &[Dot],
         buf: &mut [u8],
     ) -> Option<(usize, bool)> {
         let (SharedOp::Insert(subject) | SharedOp::Remove(subject)) = write.op else { return None };
@@ -153,11 +154,11 @@ impl<'a> Reader<'a> {
         let mut writer = ElementsWriter::new(buf)?;
         for Element { dot, element } in self.holders_of(log, key).flat_map(|held| self.elements_left(held)) {
             if element != subject && dot.log() == log {
-                writer.add_element((dot.generation, dot.tag), element)?;
+                writer.add_element(dot.generation, dot.tag, element)?;
             }
         }
         if inserts {
-            writer.add_element((next.life, u32::try_from(next.version).ok()?), subject)?;
+            writer.add_element(next.life, u32::try_from(next.version).ok()?, subject)?;
         }
         if let Some(former) = self.contribution_in(log, key).filter(is_set) {
             self.needed_removals(cx, members, former).try_for_each(|dot| writer.add_removal(dot))?;
@@ -204,22 +205,22 @@ impl<'a> Reader<'a> {
     /// Encodes the content of an entry without the elements that are gone, and the removals that are no longer needed.
     pub(super) fn encode_rest(self, cx: &Context, members: &Members, held: Held<'a>, buf: &mut [u8]) -> Option<usize> {
         let mut writer = ElementsWriter::new(buf)?;
-        self.elements_left(held).try_for_each(|it| writer.add_element((it.dot.generation, it.dot.tag), it.element))?;
+        self.elements_left(held).try_for_each(|it| writer.add_element(it.dot.generation, it.dot.tag, it.element))?;
         self.needed_removals(cx, members, held).try_for_each(|dot| writer.add_removal(dot))?;
         Some(writer.finish())
     }
 
     fn needed_removals(self, cx: &Context, members: &Members, held: Held<'a>) -> impl Iterator<Item = Dot> {
         let age = self.store.get(held.slot).born.age(cx.now());
-        Removals::of(held.content).filter(move |dot| self.needs_removal(cx, members, (held.key, *dot), age))
+        Removals::of(held.content).filter(move |dot| self.needs_removal(cx, members, held.key, *dot, age))
     }
 
     /// Whether a removal of this age is still needed to keep its element out.
-    pub(super) fn needs_removal(self, cx: &Context, members: &Members, (key, dot): (&[u8], Dot), age: Span) -> bool {
+    pub(super) fn needs_removal(self, cx: &Context, members: &Members, key: &[u8], dot: Dot, age: Span) -> bool {
         let added = dot.log().at(dot.tag.into());
         self.is_unseen(&added)
             || self.holders_of(dot.log(), key).any(|held| has_dot(&held, dot))
-            || !self.is_gone_everywhere(cx, members, (key, added), age)
+            || !self.is_gone_everywhere(cx, members, key, added, age)
     }
 
     /// Whether an entry that was unset has to stay for its removals.
@@ -239,7 +240,7 @@ impl<'a> Reader<'a> {
         let is_other = |other: &Held<'_>| other.slot != held.slot;
         let unset_upto = |log: LogId| {
             let is_wanted = |other: &Held<'_>| is_other(other) && self.is_at_all_members(cx, other.slot);
-            self.last_named(held.key, (log.at(u64::MAX), TRIED), |_| true, is_wanted)
+            self.last_named(held.key, log.at(u64::MAX), TRIED, |_| true, is_wanted)
                 .map_or(log.at(0), |named| named.stamp)
         };
         let mut unset: Option<Stamp> = None;
@@ -308,7 +309,7 @@ impl<'a> Reader<'a> {
     /// stay in the index after their addition was removed.
     pub(super) fn duplicates(self, members: &Members, key: &'a [u8], element: &'a [u8], write: Stamp) -> Chunk {
         let seed = scatter(write.owner.as_u64() as u32 ^ write.life ^ write.version as u32);
-        let sample = self.store.sample_mentioning(key, Mention::Element(element), (CHUNK, seed));
+        let sample = self.store.sample_mentioning(key, Mention::Element(element), CHUNK, seed);
         let has_gone = |slot: &EntrySlot| self.writer_slot(&members.table, self.store.get(*slot).log()).is_none();
         let holders = sample.filter(has_gone).filter_map(|slot| self.held_at(slot));
         holders.flat_map(|held| self.additions_in(held, element)).take(DUPLICATES_REMOVED).collect()

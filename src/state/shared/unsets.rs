@@ -110,7 +110,8 @@ impl Unsets {
         states: &mut States,
         cx: &mut Context,
         members: &Members,
-        (log, key): (LogId, &[u8]),
+        log: LogId,
+        key: &[u8],
         value: &[u8],
     ) -> Result<(), Refusal> {
         let Some(new) = Contribution::read(value) else { return Ok(()) };
@@ -140,7 +141,8 @@ impl Unsets {
         states: &mut States,
         cx: &mut Context,
         members: &Members,
-        (first, list): (EntrySlot, EntrySlot),
+        first: EntrySlot,
+        list: EntrySlot,
     ) -> u32 {
         let Some(key) = needs_name(states.reader(), first).map(|held| Key::of_entry(held.key)) else {
             states.store.unmark(first);
@@ -148,7 +150,7 @@ impl Unsets {
         };
         let (class, mut count) = (states.unsets.class, 1);
         let used_max = states.store.used() + core::mem::take(&mut states.store.for_unsets);
-        let written = states.retract(cx, members, (key.as_bytes(), class), |states, writer| {
+        let written = states.retract(cx, members, key.as_bytes(), class, |states, writer| {
             let keys = states.reader();
             let slots = core::iter::once(first).chain(keys.store.list_from(list).filter(|slot| *slot != first));
             count = name_some(slots.take(LOOKS_MAX).filter_map(|slot| needs_name(keys, slot)), writer);
@@ -204,7 +206,7 @@ impl States {
         }
         // The loop ends, because each retraction overwrites something or is refused.
         while self.reader().to_name(log, key, head).next().is_some() {
-            self.retract(cx, members, (key, write.class), |states, writer| {
+            self.retract(cx, members, key, write.class, |states, writer| {
                 name_some(states.reader().to_name(log, key, head), writer) > 0
             })?;
         }
@@ -218,7 +220,7 @@ impl States {
     pub(crate) fn continue_unsets(&mut self, cx: &mut Context, members: &Members, budget: &mut Budget) {
         while self.store.has_marks() {
             let Some(first) = self.store.marked_list_from(EntrySlot::FIRST).filter(|_| budget.take(1)) else { return };
-            budget.spend(Unsets::retract_from(self, cx, members, (first, first)));
+            budget.spend(Unsets::retract_from(self, cx, members, first, first));
         }
         self.store.for_unsets = LogRoom::default();
         self.resume_survey(cx, members);
@@ -238,7 +240,7 @@ impl States {
             let marked = once(log).chain(earlier).flat_map(|log| store.contributions_by(log, key)).find(is_due);
             match marked {
                 Some(slot) => {
-                    Unsets::retract_from(self, cx, members, (slot, first));
+                    Unsets::retract_from(self, cx, members, slot, first);
                     // The list may now begin in a lower slot.
                     from = EntrySlot::FIRST;
                 }

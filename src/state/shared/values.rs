@@ -216,7 +216,8 @@ impl<'a> Reader<'a> {
     pub(super) fn last_named(
         self,
         key: &'a [u8],
-        (last, tried): (Stamp, usize),
+        last: Stamp,
+        tried: usize,
         matters: impl Fn(u64) -> bool,
         is_wanted: impl Fn(&Held<'a>) -> bool,
     ) -> Option<Target> {
@@ -276,7 +277,7 @@ impl<'a> Reader<'a> {
         let is_unset = |other: &Held<'_>| other.slot != held.slot && other.stamp.log().kind() == LogKind::Totals;
         // Thousands of values may name a write from the time when the key had another rule.
         let removes_part = |version| has_part_upto(held, &held.stamp.log().at(version));
-        let last = self.last_named(held.key, (held.stamp, usize::MAX), removes_part, is_unset)?;
+        let last = self.last_named(held.key, held.stamp, usize::MAX, removes_part, is_unset)?;
         Some(UnsetUpto { version: last.stamp.version, total: last.total })
     }
 
@@ -321,7 +322,9 @@ impl<'a> Reader<'a> {
                 let covered = batch[..end].iter().rev().take_while(|(log, ..)| *log == target.log());
                 covered.filter(|(.., slot, _)| *slot != namer.slot).for_each(|(.., nth)| named.set((*nth).into()));
                 let later = batch.get(end).filter(|(log, ..)| *log == target.log());
-                if let (Some((.., nth)), LogKind::Totals) = (later, namer.stamp.log().kind()) {
+                if namer.stamp.log().kind() == LogKind::Totals
+                    && let Some((.., nth)) = later
+                {
                     partly_unset.set((*nth).into());
                 }
             }
@@ -505,20 +508,22 @@ impl<'a> Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Emits [`Event::Conflict`] if the newly stored contribution in `slot` leaves its key in conflict. It is compared with
-    /// a few others. That finds each conflict that its value begins, since all others are then equal.
+    /// Whether the contribution in `slot` and a few others to its key merge into a conflict. That finds each conflict that
+    /// its value begins, since all others are then equal.
+    fn has_other_value(self, key: &[u8], slot: EntrySlot) -> bool {
+        let new = self.held_at(slot).filter(|held| held.head.absent || held.head.rule.replaces());
+        let few = self.each_counting(key, |shape| !shape.is_part() && !shape.is_in_totals()).take(FEW / 2);
+        let all = few.chain(new.and_then(|new| self.counted(new)));
+        matches!(self.merge(self.adopting_rule(key), all), Some((_, SharedValue::Conflict)))
+    }
+
+    /// Emits [`Event::Conflict`] if the newly stored contribution in `slot` leaves its key in conflict.
     pub(crate) fn emit_conflict(self, cx: &mut Context, slot: EntrySlot) {
         let key = self.store.key(slot);
-        let differs = || {
-            let new = self.held_at(slot).filter(|held| held.head.absent || held.head.rule.replaces());
-            let few = self.each_counting(key, |shape| !shape.is_part() && !shape.is_in_totals()).take(FEW / 2);
-            let all = few.chain(new.and_then(|new| self.counted(new)));
-            matches!(self.merge(self.adopting_rule(key), all), Some((_, SharedValue::Conflict)))
-        };
         let is_conflict = || match self.store.rules_of(key) {
-            Rules::Several => self.counting_rules(key).nth(1).is_some() || differs(),
+            Rules::Several => self.counting_rules(key).nth(1).is_some() || self.has_other_value(key, slot),
             Rules::Only(MergeRule::Conflict) => {
-                self.store.contributions_left(key, |_| true).nth(1).is_some() && differs()
+                self.store.contributions_left(key, |_| true).nth(1).is_some() && self.has_other_value(key, slot)
             }
             Rules::Only(_) | Rules::None => false,
         };

@@ -21,6 +21,14 @@ use crate::wire::Nature;
 /// The hybrid clock ignores writes that are further ahead of this node's wall clock than this.
 const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
 
+/// A write, or the part of it that one entry carries out.
+#[derive(Clone, Copy)]
+pub(super) struct Change<'a> {
+    pub write: &'a SharedWrite<'a>,
+    /// For the removal of an element: the additions that it removes.
+    pub additions: &'a [Dot],
+}
+
 /// The result of encoding this node's next entry for a shared key.
 pub(super) struct Encoded {
     len: usize,
@@ -86,9 +94,11 @@ impl<'a> Reader<'a> {
         cx: &Context,
         members: &Members,
         log: LogId,
-        (write, head, additions): (&SharedWrite<'_>, ContributionHead, &[Dot]),
+        change: Change<'_>,
+        head: ContributionHead,
         buf: &mut [u8],
     ) -> Result<Option<Encoded>, Refusal> {
+        let Change { write, additions } = change;
         let (key, rule, max) = (write.key, head.rule, buf.len());
         let too_long = |stamps| too_long(write.op, max, stamps);
         let mut is_whole = true;
@@ -98,7 +108,7 @@ impl<'a> Reader<'a> {
             SharedOp::Set(value) => match self.account(log, key, rule).filter(|held| rule.prefers(held.content, value))
             {
                 Some(held) => {
-                    let steps = steps_with(rule, held.steps_left(), (value, held.last_write().version));
+                    let steps = steps_with(rule, held.steps_left(), value, held.last_write().version);
                     let room = ContributionWriter::content_len_max(max, held.named_stamps().count());
                     // Without its step, the write would carry the earlier extreme past a concurrent unset.
                     let Some(steps) = encode_steps(steps, room.saturating_sub(held.content.len())) else {
@@ -129,7 +139,7 @@ impl<'a> Reader<'a> {
                 } else {
                     additions
                 };
-                (len, is_whole) = self.encode_set(cx, members, next, (write, additions), rest)?;
+                (len, is_whole) = self.encode_set(cx, members, next, write, additions, rest)?;
                 Some(len)
             }),
         }
@@ -140,7 +150,7 @@ impl<'a> Reader<'a> {
             }
             return Ok(Some(Encoded { len: writer.len(), is_whole, has_chains: false }));
         }
-        let overwritten = self.name_overwritten(members, log, (key, &head), &mut writer);
+        let overwritten = self.name_overwritten(members, log, key, &head, &mut writer);
         if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
             return Err(too_long(1));
         }
@@ -182,13 +192,13 @@ impl SharedWrite<'_> {
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
         states.clean_before_write(cx, members);
-        let SharedOp::Remove(element) = self.op else { return states.on_write_shared(cx, members, (self, &[]), ttl) };
+        let SharedOp::Remove(element) = self.op else { return states.on_write_shared(cx, members, self, &[], ttl) };
         // The loop ends, because each chunk is removed or refused.
         let (mut position, mut is_last) = (None, false);
         while !is_last {
             let chunk;
             (chunk, is_last) = states.reader().additions_from(self.key, element, &mut position, states.jobs.step());
-            states.on_write_shared(cx, members, (self, &chunk), ttl)?;
+            states.on_write_shared(cx, members, self, &chunk, ttl)?;
         }
         Ok(())
     }
@@ -201,7 +211,8 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (write, additions): (&SharedWrite<'_>, &[Dot]),
+        write: &SharedWrite<'_>,
+        additions: &[Dot],
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
         check_key(write.key)?;
@@ -218,10 +229,10 @@ impl States {
             return Err(Refusal::BehindFold);
         }
         if let SharedOp::Insert(element) | SharedOp::Remove(element) = write.op {
-            return self.write_set(cx, members, (write, element), additions);
+            return self.write_set(cx, members, write, element, additions);
         }
         let log = self.writers.log_to_write(cx, &self.store, role);
-        let is_whole = self.write_contribution(cx, members, log, (write, rule, additions), ttl)?;
+        let is_whole = self.write_contribution(cx, members, log, Change { write, additions }, rule, ttl)?;
         if is_whole { Ok(()) } else { self.retract_the_rest(cx, members, write) }
     }
 
@@ -230,15 +241,16 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (write, element): (&SharedWrite<'_>, &[u8]),
+        write: &SharedWrite<'_>,
+        element: &[u8],
         additions: &[Dot],
     ) -> Result<(), Refusal> {
-        let (key, input) = (write.key, (write, MergeRule::Set, additions));
+        let (key, change) = (write.key, Change { write, additions });
         // The tag of an element has 32 bits.
         let has_tags = |keys: Reader<'_>, log| keys.next_stamp(log).version <= u32::MAX.into();
         let is_usable = |log| self.writers.is_writable(&self.store, log) && has_tags(self.reader(), log);
         if let Some(log) = self.reader().own_holder(key, element, additions, is_usable) {
-            match self.write_contribution(cx, members, log, input, None) {
+            match self.write_contribution(cx, members, log, change, MergeRule::Set, None) {
                 Ok(false) | Err(Refusal::ValueTooLong { .. }) => {}
                 written => return written.map(|_| ()),
             }
@@ -256,7 +268,7 @@ impl States {
                 keys.contribution_in(log, key).is_none_or(fits) && has_tags(keys, log)
             };
             let log = self.writers.log_with_room(cx, &self.store, has_room);
-            if self.write_contribution(cx, members, log, input, None)? {
+            if self.write_contribution(cx, members, log, change, MergeRule::Set, None)? {
                 return Ok(());
             }
         }
@@ -300,9 +312,11 @@ impl States {
         cx: &mut Context,
         members: &Members,
         log: LogId,
-        (write, rule, additions): (&SharedWrite<'_>, MergeRule, &[Dot]),
+        change: Change<'_>,
+        rule: MergeRule,
         ttl: Option<Span>,
     ) -> Result<bool, Refusal> {
+        let write = change.write;
         let absent = write.op == SharedOp::Unset;
         let is_plain = rule == MergeRule::Conflict && !absent;
         let clock = if rule == MergeRule::Latest {
@@ -313,7 +327,7 @@ impl States {
         let leaves_rule_open = is_plain && write.rule.is_none();
         let head = ContributionHead { rule, absent, retracts: false, leaves_rule_open, clock };
         self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
-            states.reader().encode_write(cx, members, log, (write, head, additions), buf)
+            states.reader().encode_write(cx, members, log, change, head, buf)
         })
     }
 
@@ -332,10 +346,10 @@ impl States {
         let result = encoded.and_then(|encoded| {
             let Some(Encoded { len, is_whole, has_chains }) = encoded else { return Ok(true) };
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
-                Unsets::make_room(self, cx, members, (log, write.key), &scratch[..len])?;
+                Unsets::make_room(self, cx, members, log, write.key, &scratch[..len])?;
             }
             if !has_chains && len + Stamp::LEN > room {
-                Descent::prepare_own_entry(self, cx, (log, write.key), &scratch[..len])
+                Descent::prepare_own_entry(self, cx, log, write.key, &scratch[..len])
                     .map_err(|stamps| too_long(write.op, room, stamps))?;
             }
             let nature = Nature { class: write.class, durable: true, shared: true, removed: false };
@@ -345,7 +359,7 @@ impl States {
             let entry = NewEntry { key: write.key, value: &scratch[..len], nature, ttl };
             self.write_to_log(cx, members, log, entry, room)?;
             self.writers.last_contribution = Some(log);
-            self.writers.keep_log_open(&self.store, (log, write.key), write.op == SharedOp::Unset);
+            self.writers.keep_log_open(&self.store, log, write.key, write.op == SharedOp::Unset);
             Ok(is_whole)
         });
         self.scratch = scratch;

@@ -181,7 +181,7 @@ impl WriterLogs {
     }
 
     /// Makes a log that was just written the open log for its [`Role`], unless that has one.
-    pub(super) fn keep_log_open(&mut self, store: &Store, (log, key): (LogId, &[u8]), is_unset: bool) {
+    pub(super) fn keep_log_open(&mut self, store: &Store, log: LogId, key: &[u8], is_unset: bool) {
         let role = match log.kind() {
             LogKind::Values if DurableKey::read(key).is_some() => Role::Attributes,
             LogKind::Values => Role::Values,

@@ -214,7 +214,9 @@ impl Gossip {
     /// Queues the changes of a log for gossip rounds. While versions of the log were missing here, gossip rounds sent
     /// nothing of it.
     pub fn resume(&mut self, store: &Store, log: LogSlot) {
-        if let (Some(slot), None) = (store.entries_to_gossip(log).next(), self.queue.status(log)) {
+        if let Some(slot) = store.entries_to_gossip(log).next()
+            && self.queue.status(log).is_none()
+        {
             let class = store.get(slot).nature().class;
             self.queue.put(log, class as usize, 0);
         }
@@ -306,8 +308,10 @@ impl States {
                     return false;
                 }
                 let first = extent.first.map(|slot| self.store.get(slot).version());
-                let announced = extent.first.map_or(0, |slot| self.write_piece(now, writer, slot, (base, 0)).0);
-                if let (Some(version), 1..) = (first, announced) {
+                let announced = extent.first.map_or(0, |slot| self.write_piece(now, writer, slot, base, 0).0);
+                if announced > 0
+                    && let Some(version) = first
+                {
                     cx.counters.state_told += self.store.count_sends(log, base, version);
                 }
                 if let Some(first) = first.filter(|first| *first < upto) {
@@ -397,7 +401,7 @@ impl States {
         extent: PageExtent,
     ) -> Option<WrittenPage> {
         let now = cx.now();
-        let is_complete = extent.upto <= base || self.gaps.has_all_between(self.store.log(log), (base, extent.upto));
+        let is_complete = extent.upto <= base || self.gaps.has_all_between(self.store.log(log), base, extent.upto);
         debug_assert!(is_complete, "receivers drop what a page omits");
         if extent.corrupt.is_some() {
             self.note_damage(cx);

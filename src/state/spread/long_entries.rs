@@ -86,12 +86,13 @@ impl States {
         now: Instant,
         writer: &mut Writer<'_>,
         slot: EntrySlot,
-        (base, first): (u64, u8),
+        base: u64,
+        first: u8,
     ) -> (u8, bool) {
         let record = self.store.log(self.store.get(slot).log());
         let entry = self.store.wire_entry(now, slot);
         let upto = entry.draft.version;
-        debug_assert!(self.gaps.has_all_between(record, (base, upto)), "receivers drop what a page omits");
+        debug_assert!(self.gaps.has_all_between(record, base, upto), "receivers drop what a page omits");
         let head = StateHead {
             owner: record.owner,
             life: record.generation,
@@ -147,14 +148,14 @@ impl States {
                 < answer_timeout(cx, members, sender.slot.unwrap_or(MemberSlot::FIRST))
         {
             // The reassembly buffer is busy with another page, so request this one later.
-            self.gaps.add_before_page(now, sender, (owner, generation), (complete, versions.1));
+            self.gaps.add_before_page(now, sender, LogId { owner, generation }, complete, versions.1);
             return PageResult::Done;
         }
         if self.assembly.add(now, piece) {
             self.gaps.note_chunk(LogId { owner, generation });
         }
         if !self.assembly.is_complete() {
-            self.gaps.add_before_page(now, sender, (owner, generation), (complete, versions.1));
+            self.gaps.add_before_page(now, sender, LogId { owner, generation }, complete, versions.1);
             return PageResult::Done;
         }
         // Move the buffer out of `self`, because applying the page borrows `self` mutably.
@@ -187,7 +188,7 @@ impl States {
             let is_unwritten = self.note_unwritten(cx, members, sender, generation, upto);
             return if is_unwritten { Err(PageResult::Done) } else { held.ok_or(PageResult::Done) };
         }
-        if !is_plausible_page(&self.store, cx, members, held, (owner, generation), upto) {
+        if !is_plausible_page(&self.store, cx, members, held, LogId { owner, generation }, upto) {
             return Err(PageResult::Done);
         }
         held.map_or_else(|| self.log_for_page(cx, members, LogId { owner, generation }), Ok)

@@ -10,7 +10,7 @@
 use crate::bounded::EntrySlot;
 use crate::context::{Context, Sender};
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::encoding::{Contribution, Dot, DurableKey, Removals, elements_of, generation_in};
+use crate::state::encoding::{Contribution, DurableKey, Removals, elements_of, generation_in};
 use crate::state::store::{LogCursor, LogId, LogKind};
 use crate::state::{Reader, States, named_log};
 use crate::types::{Incarnation, MergeRule, NodeId};
@@ -43,7 +43,7 @@ impl States {
             self.requests.raise_above = Some(head.life);
         } else {
             self.on_page_from(cx, members, sender.slot);
-            self.gaps.note_compared((head.owner, head.life), (head.base, head.upto));
+            self.gaps.note_compared(LogId { owner: head.owner, generation: head.life }, head.base, head.upto);
         }
     }
 
@@ -127,21 +127,30 @@ pub(crate) struct Generations([u32; u32::BITS as usize]);
 
 impl Generations {
     /// Notes the mentions of `me` in a contribution to `log` that has been stored.
-    pub(crate) fn note(&mut self, me: NodeId, (log, key): (LogId, &[u8]), contribution: &Contribution<'_>) {
-        let mut note = |log: LogId| {
-            if let (true, Some(bits)) = (log.owner == me, log.generation.checked_ilog2()) {
-                self.0[bits as usize] = self.0[bits as usize].max(log.generation);
-            }
-        };
+    pub(crate) fn note(&mut self, me: NodeId, log: LogId, key: &[u8], contribution: &Contribution<'_>) {
         if let Some(DurableKey { owner, .. }) = DurableKey::read(key) {
-            note(LogId { owner, generation: generation_in(contribution.head.clock) });
+            self.note_log(me, LogId { owner, generation: generation_in(contribution.head.clock) });
         }
-        contribution.named_stamps().for_each(|stamp| note(stamp.log()));
+        for stamp in contribution.named_stamps() {
+            self.note_log(me, stamp.log());
+        }
         if contribution.head.rule == MergeRule::Set {
-            Removals::of(contribution.content).map(Dot::log).for_each(&mut note);
-            if log.kind() == LogKind::Named {
-                elements_of(log.owner, contribution.content).for_each(|(dot, _)| note(dot.log()));
+            for dot in Removals::of(contribution.content) {
+                self.note_log(me, dot.log());
             }
+            if log.kind() == LogKind::Named {
+                for (dot, _) in elements_of(log.owner, contribution.content) {
+                    self.note_log(me, dot.log());
+                }
+            }
+        }
+    }
+
+    fn note_log(&mut self, me: NodeId, log: LogId) {
+        if log.owner == me
+            && let Some(bits) = log.generation.checked_ilog2()
+        {
+            self.0[bits as usize] = self.0[bits as usize].max(log.generation);
         }
     }
 

@@ -121,16 +121,14 @@ impl States {
         let id = LogId { owner: head.owner, generation: head.life };
         let held = self.store.find_log(head.owner, head.life).filter(|_| !self.installed.will_void(&self.store, id));
         // A snapshot needs no plausibility check, because this node has accepted its entries before.
-        if !self.first_copy.is_restoring()
-            && !is_plausible_page(&self.store, cx, members, held, (head.owner, head.life), head.upto)
-        {
+        if !self.first_copy.is_restoring() && !is_plausible_page(&self.store, cx, members, held, id, head.upto) {
             return PageResult::Done;
         }
         self.on_page_from(cx, members, sender.slot);
         let result = match held.map_or_else(|| self.log_for_page(cx, members, id), Ok) {
             Ok(log) => {
                 if self.estimates.is_in_doubt() && !self.first_copy.is_restoring() {
-                    self.compare_ages(cx, members, (sender, source_of(members, sender).transit), page);
+                    self.compare_ages(cx, members, sender, source_of(members, sender).transit, page);
                 }
                 let result = self.apply_to_log(cx, members, sender, log, page);
                 self.install_if_complete(cx, log);
@@ -188,7 +186,8 @@ impl States {
         let (now, head, record) = (cx.now(), page.head(), self.store.log(log));
         if head.upto < whole.upto {
             let supplier = sender.slot.unwrap_or(MemberSlot::NONE);
-            let _or_next_comparison = self.gaps.add_missing((head.owner, head.life), (head.upto, whole.upto), supplier);
+            let id = LogId { owner: head.owner, generation: head.life };
+            let _or_next_comparison = self.gaps.add_missing(id, head.upto, whole.upto, supplier);
             if self.gaps.find(head.owner, head.life).is_some_and(|index| self.gaps.last_gap(index) <= whole.upto) {
                 self.fetching.note_last_page(sender.slot);
             }
@@ -235,16 +234,19 @@ impl States {
         cx.counters.state_gaps += u64::from(head.base > needed);
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
-        if !self.gaps.add_before_page(now, sender, (head.owner, head.life), (needed, known)) {
+        let id = LogId { owner: head.owner, generation: head.life };
+        if !self.gaps.add_before_page(now, sender, id, needed, known) {
             // This node does not request the versions before the page now. The entries of the page are valid without
             // them.
-            if let (true, Some(walk)) = (self.first_copy.accepts(sender.boot), self.first_copy.walk()) {
+            if self.first_copy.accepts(sender.boot)
+                && let Some(walk) = self.first_copy.walk()
+            {
                 walk.on_page_after_gap(&head, needed);
             }
             let stop = if cx.life.refused_at.is_some() && self.store.log(log).id().kind().is_of_writer() {
                 // A full store has no room for entries that would have to wait, and cannot wait for omitted ones.
                 apply_removals(self, cx, log, page, &mut reused_versions);
-                self.full_store(cx, members).apply_unsets_in((sender, log), page);
+                self.full_store(cx, members).apply_unsets_in(sender, log, page);
                 None
             } else {
                 self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays))
@@ -254,11 +256,13 @@ impl States {
         }
         apply_removals(self, cx, log, page, &mut reused_versions);
         let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
-        if let (Some(index), None) = (self.gaps.find(head.owner, head.life), stop) {
+        if let Some(index) = self.gaps.find(head.owner, head.life)
+            && stop.is_none()
+        {
             if page.len() == 0 {
                 self.fetching.note_empty_page(sender.slot);
             }
-            self.gaps.fill(index, (head.base, head.upto), head.floor);
+            self.gaps.fill(index, head.base, head.upto, head.floor);
             if head.base > needed && page.entries().any(|entry| entry.draft.nature.class == Class::Urgent) {
                 self.gaps.note_urgent(index);
             }
@@ -301,7 +305,7 @@ impl States {
                     return Some(postpone(self, log));
                 }
                 EntryResult::NoRoom => {
-                    self.full_store(cx, members).refuse_page((sender, log), page);
+                    self.full_store(cx, members).refuse_page(sender, log, page);
                     return Some(PageResult::NoRoom);
                 }
             }
@@ -368,13 +372,16 @@ impl States {
             return EntryResult::Old;
         }
         // A datagram has many tombstones, and each may replace an entry that is full of stamps.
-        if let (&[former], true) = (&replaced[..], draft.nature.shared && draft.nature.removed) {
+        if draft.nature.shared
+            && draft.nature.removed
+            && let [former] = replaced[..]
+        {
             self.store.note_if_idle(former);
         }
-        if draft.nature.shared && !Descent::prepare_replacement(self, cx, (log, draft), &replaced) {
+        if draft.nature.shared && !Descent::prepare_replacement(self, cx, log, draft, &replaced) {
             return EntryResult::Early;
         }
-        if !self.make_room_to_hold(cx, members, (id, draft), &replaced) {
+        if !self.make_room_to_hold(cx, members, id, draft, &replaced) {
             return EntryResult::NoRoom;
         }
         let may_overwrite = draft.nature.shared || !replaced.is_empty();
@@ -481,7 +488,7 @@ pub(super) fn is_plausible_page(
     cx: &mut Context,
     members: &Members,
     held: Option<LogSlot>,
-    (owner, generation): (NodeId, u32),
+    LogId { owner, generation }: LogId,
     upto: u64,
 ) -> bool {
     let Some(log) = held else {

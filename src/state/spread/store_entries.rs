@@ -30,9 +30,9 @@ pub(crate) type Replaced = ArrayVec<EntrySlot, GOING_MAX>;
 fn fetch_unseen_targets(store: &Store, gaps: &mut Gaps, unset: EntrySlot) {
     for named in Contribution::read(store.value(unset)).iter().flat_map(Contribution::named_stamps) {
         let Some(log) = store.find_log(named.owner, named.life) else { continue };
-        let (id, complete) = ((named.owner, named.life), store.log(log).complete);
-        if complete < named.version && named.log().kind().is_of_writer() && gaps.find(id.0, id.1).is_none() {
-            let _or_next_comparison = gaps.add_missing(id, (complete, named.version), MemberSlot::NONE);
+        let (id, complete) = (named.log(), store.log(log).complete);
+        if complete < named.version && id.kind().is_of_writer() && gaps.find(id.owner, id.generation).is_none() {
+            let _or_next_comparison = gaps.add_missing(id, complete, named.version, MemberSlot::NONE);
             return;
         }
     }
@@ -54,7 +54,7 @@ impl States {
         let (class, id) = (entry.nature().class, self.store.log(entry.log()).id());
         self.note_entry(cx, slot);
         if let Some(new) = entry.is_shared().then(|| Contribution::read(self.store.value(slot))).flatten() {
-            self.generations.note(cx.me.id, (id, self.store.key(slot)), &new);
+            self.generations.note(cx.me.id, id, self.store.key(slot), &new);
         }
         let sends = sends_per_entry(cx, members);
         let old = entry.born.age(now) >= settle;
@@ -122,7 +122,7 @@ impl States {
             let entry = *self.store.get(slot);
             let has_waited = entry.is_shared() && id.kind().is_of_writer();
             let former = has_waited.then(|| predecessor(&self.store, slot)).flatten();
-            if former.is_some_and(|former| !Descent::prepare_release(self, cx, (slot, former), &mut budget)) {
+            if former.is_some_and(|former| !Descent::prepare_release(self, cx, slot, former, &mut budget)) {
                 return false;
             }
             self.store.log_mut(log).complete = entry.version();
@@ -378,6 +378,6 @@ pub(crate) fn replaced_by(store: &Store, log: LogSlot, draft: &Draft<'_>) -> Opt
     if superseders.any(|by| by.owner == owner && by.life > generation) {
         return None;
     }
-    add_earlier_generations(store, stamp.log(), (draft.key, draft.value), &mut replaced);
+    add_earlier_generations(store, stamp.log(), draft.key, draft.value, &mut replaced);
     Some(replaced)
 }

@@ -261,7 +261,8 @@ impl Store {
     fn namers_with<'a>(
         &'a self,
         visibilities: &'static [Visibility],
-        (key, log): (&'a [u8], LogId),
+        key: &'a [u8],
+        log: LogId,
         versions: RangeInclusive<u64>,
     ) -> impl Iterator<Item = (u64, EntrySlot)> + 'a {
         let (names, (first, last)) = (&self.names, versions.into_inner());
@@ -292,12 +293,12 @@ impl Store {
         last: Stamp,
     ) -> impl Iterator<Item = impl Iterator<Item = (u64, EntrySlot)>> {
         let visibilities = SEARCHED.chunks(1).filter(|visibility| self.names.may_have(visibility[0]));
-        visibilities.map(move |visibility| self.namers_with(visibility, (key, last.log()), 0..=last.version))
+        visibilities.map(move |visibility| self.namers_with(visibility, key, last.log(), 0..=last.version))
     }
 
     /// Returns the slots of the entries that supersede a write to a shared key. A few may be held back.
     pub fn superseders<'a>(&'a self, key: &'a [u8], write: Stamp) -> impl Iterator<Item = EntrySlot> + 'a {
-        let namers = self.namers_with(SEARCHED, (key, write.log()), write.version..=u64::MAX);
+        let namers = self.namers_with(SEARCHED, key, write.log(), write.version..=u64::MAX);
         let supersedes =
             move |slot: &EntrySlot| Contribution::read(self.value(*slot)).is_some_and(|it| it.supersedes(&write));
         namers.map(|(_, slot)| slot).filter(supersedes)
@@ -357,7 +358,8 @@ impl Store {
         &'a self,
         key: &'a [u8],
         mention: Mention<'a>,
-        (len, seed): (usize, u32),
+        len: usize,
+        seed: u32,
     ) -> impl Iterator<Item = EntrySlot> + 'a {
         let hash = shared_hash(key);
         let list = mention.list(hash);

@@ -319,7 +319,9 @@ impl Store {
             siblings[new.next as usize - 1].previous = link;
         }
         siblings[slot.index()] = new;
-        if let (Some(first), true) = (first, shape.has_clock()) {
+        if shape.has_clock()
+            && let Some(first) = first
+        {
             self.add_time(slot, first);
         }
     }
@@ -349,7 +351,9 @@ impl Store {
         }
         if is_first && self.unset.contains(slot) {
             self.unset.remove(slot);
-            first.into_iter().for_each(|first| self.unset.insert(first));
+            if let Some(first) = first {
+                self.unset.insert(first);
+            }
         }
     }
 }

@@ -65,7 +65,9 @@ impl Store {
         let text = [ttl, draft.key, draft.value];
         let overwritten = old_text.filter(|offset| arena.overwrite(*offset, slot.number(), &text));
         let offset = overwritten.unwrap_or_else(|| {
-            old_text.into_iter().for_each(|offset| arena.remove(offset));
+            if let Some(offset) = old_text {
+                arena.remove(offset);
+            }
             let moved = |owner: u32, to: u32| entries[owner as usize].text_offset = to;
             arena.insert(slot.number(), &text, moved).expect("there is room for it")
         });

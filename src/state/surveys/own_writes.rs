@@ -46,7 +46,7 @@ pub(super) struct Page {
 
 impl Archived {
     /// Returns the page that follows the log with the number `after`, or `None` if the store has no further log.
-    pub fn page(self, store: &Store, (nonce, write): (u32, Stamp), after: u64) -> Option<Page> {
+    pub fn page(self, store: &Store, nonce: u32, write: Stamp, after: u64) -> Option<Page> {
         let (mut logs, mut last) = (Logs::from_iter([write]), None);
         // A log that has moved to a higher number since the survey began must not escape it.
         let end = self.last.max(store.archived_again);

@@ -147,11 +147,9 @@ pub(super) enum Reply {
 
 impl SurveyRequest {
     fn page_after(&self, store: &Store, after: u64) -> Option<Page> {
-        self.archived.filter(|archived| after < archived.last.max(store.archived_again))?.page(
-            store,
-            (self.nonce, self.write),
-            after,
-        )
+        self.archived
+            .filter(|archived| after < archived.last.max(store.archived_again))?
+            .page(store, self.nonce, self.write, after)
     }
 }
 
@@ -301,7 +299,9 @@ impl Survey {
     /// Asks a member that has confirmed a page, without waiting for the next round.
     pub(super) fn ask_on(&mut self, slot: MemberSlot, send: impl FnOnce(Message) -> bool) {
         let question = self.question_for(slot);
-        if let (Some(request @ SurveyRequest { is_running: true, .. }), Some(question)) = (&mut self.request, question)
+        if let Some(question) = question
+            && let Some(request) = &mut self.request
+            && request.is_running
         {
             request.sent += u64::from(send(question));
         }
@@ -389,7 +389,9 @@ impl Survey {
             Status::DiskFails => DISK_FAILS,
         };
         self.answers.set_mark(slot, mark);
-        if let (Some(page), Status::Confirmed) = (&page, status) {
+        if status == Status::Confirmed
+            && let Some(page) = &page
+        {
             self.confirmed.set(slot, page.last);
             return Reply::PageHeld;
         }
