@@ -4,7 +4,7 @@
 //! therefore ends with the process. With one, the id is stored, and each answer waits until the seating is stored too.
 //!
 //! # Format 1
-//! Reads the seats in a data folder of format 1, which are names of members.
+//! In a data folder of format 1, the seats are names of members:
 //!
 //! ```text
 //!  0  epoch u64      8  highest ballot u64      16  ballot of the proposal u64

@@ -2,9 +2,9 @@
 //! reaches members that have no record of its subject.
 //!
 //! # The reset
-//! Resets the state of the whole cluster: every member forgets the entries of others, and every owner sends its own
-//! entries again (rule R22 in `docs/rules.md`). The logs of shared keys and durable attributes
-//! stay, since most of their writers have gone.
+//! In a *reset* of the cluster's state, every member forgets the entries of others, and every owner sends its own
+//! entries again (rule R22 in `docs/rules.md`). The logs of shared keys and durable attributes stay,
+//! since most of their writers have gone.
 //!
 //! The command to reset travels as an urgent entry under a reserved key. Each member carries it out if it arrives
 //! within [`RESET_TTL`].

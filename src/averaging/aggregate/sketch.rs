@@ -6,7 +6,7 @@
 //! occur take room. Merging two sketches adds their counts, so sketches can be merged in any order.
 //!
 //! # Encoding
-//! Encodes a sketch (a histogram of many numbers) as a value, so that an owner can publish all the numbers under one
+//! A sketch is encoded as a value, so that an owner can publish all the numbers under one
 //! key. Only buckets that are not empty take bytes.
 //!
 //! ```text

@@ -8,13 +8,11 @@ use super::Job;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::Members;
-use crate::state::Reader;
-use crate::state::States;
 use crate::state::encoding::Target;
-use crate::state::manifest::Checkpoint;
-use crate::state::manifest::has_merged;
+use crate::state::manifest::{Checkpoint, has_merged};
 use crate::state::shared::values::{Held, checksum_of, hash_of};
 use crate::state::store::{Budget, LogKind, Stamp};
+use crate::state::{Reader, States};
 use crate::wire::RawSequence;
 
 /// The search for the earlier parts of an unset looks at this many entries of its log.

@@ -1,9 +1,7 @@
 //! A store with logs of counters, for the unit tests of folds.
 
-use super::make::Ranks;
-use super::make::{Maker, Next};
-use super::selection::FoldMarks;
-use super::selection::{Changes, Logs};
+use super::make::{Maker, Next, Ranks};
+use super::selection::{Changes, FoldMarks, Logs};
 use crate::bounded::LogSlot;
 use crate::config::Limits;
 use crate::context::Context;
@@ -13,8 +11,7 @@ use crate::members::tests::lone_node;
 use crate::state::Reader;
 use crate::state::disk::estimates::Estimates;
 use crate::state::encoding::{ContributionHead, ContributionWriter};
-use crate::state::manifest::Checkpoint;
-use crate::state::manifest::Installed;
+use crate::state::manifest::{Checkpoint, Installed};
 use crate::state::shared::values::Held;
 use crate::state::store::{Born, Budget, LogId, LogKind, Store};
 use crate::types::{Class, Instant, MergeRule, Span};

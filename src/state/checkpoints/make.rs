@@ -1,9 +1,8 @@
 //! Computes the entries of a checkpoint: the manifest, the totals, and the seal.
 //!
-//! The manifest also inherits lines from that of its parent.
-//!
-//! A member that has missed several [folds](super) holds logs and a checkpoint that the newest one did not replace
-//! itself. Only inherited lines show it that its writes are contained. Without them it must report them all as dropped.
+//! The manifest also inherits lines from that of its parent. A member that has missed several [folds](super) holds logs and
+//! a checkpoint that the newest one did not replace itself. Only inherited lines show it that its writes are contained.
+//! Without them it must report them all as dropped.
 
 use core::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -4,8 +4,7 @@
 //! the store is filled to [`FOLD_AT_PERCENT`], has `limits.state_owners` logs, or has refused an entry.
 
 use super::checksums::is_unset_of_totals;
-use super::selection::{Changes, Horizon, Logs};
-use super::selection::{FoldMarks, Selection, is_replaceable};
+use super::selection::{Changes, FoldMarks, Horizon, Logs, Selection, is_replaceable};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::config::Limits;
 use crate::state::Reader;

@@ -12,7 +12,7 @@
 //! entries forget the same tombstones. A write that needs room does not wait for that: it applies the rule to a sample.
 //!
 //! # A full store
-//! Lets unsets empty a store that has no room for the entries of other members.
+//! Unsets can empty a store that has no room for the entries of other members.
 //!
 //! The node's own unsets have a [reserve](crate::state::store::Store::reserve), and their targets go at once. No reserve
 //! suffices for the unsets of others, which may lie behind any number of refused entries. So the node asks for the rest of such a

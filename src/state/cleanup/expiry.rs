@@ -3,12 +3,11 @@
 use crate::bounded::EntrySlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
-use crate::state::Reader;
-use crate::state::States;
 use crate::state::chores::Chore;
 use crate::state::repair::missing_versions::Gaps;
 use crate::state::shared::cleaning::Returns;
 use crate::state::store::{Budget, Entry, EntryStage, LogKind, Store};
+use crate::state::{Reader, States};
 use crate::types::{Instant, Span};
 
 /// The progress of the periodic check for memory errors.

@@ -4,11 +4,10 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::StateRef;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::Reader;
 use crate::state::chores::{Chore, Chores};
 use crate::state::encoding::DurableKey;
 use crate::state::store::{LogId, Stamp};
-use crate::state::{States, named_log};
+use crate::state::{Reader, States, named_log};
 use crate::types::{Class, Instant, NodeId, Span, debug_with_excerpt};
 
 /// A key of one owner, with its value.

@@ -1,7 +1,7 @@
 //! Writes entries to the logs of this node: its own keys, and its contributions to shared keys.
 //!
 //! # Groups
-//! Writes several attributes as one *group*, which the views of all members show as a whole or not at all.
+//! Several attributes can be written as one *group*, which the views of all members show as a whole or not at all.
 //!
 //! A page leaves out superseded entries, so even a log without gaps may hold only a part of a group. Two reserved
 //! entries let a reader find that out. Members that do not know them store and forward them like any other.

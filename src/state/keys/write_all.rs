@@ -1,7 +1,8 @@
 //! Writes several attributes at once: all of them, or none if one is refused.
 
-use super::write::{COMMIT_KEY, MARKER_KEY};
-use super::write::{NewEntry, Room, WITH_WRITERS_EIGHTHS, check_key, check_phase, full_refusal, plain};
+use super::write::{
+    COMMIT_KEY, MARKER_KEY, NewEntry, Room, WITH_WRITERS_EIGHTHS, check_key, check_phase, full_refusal, plain,
+};
 use crate::config::Limits;
 use crate::context::Context;
 use crate::members::Members;

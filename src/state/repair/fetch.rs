@@ -4,11 +4,10 @@
 //! A [listing](crate::state), or a page that begins after a gap, shows that versions are missing. The node asks its
 //! sender (the *supplier*), and only one member at a time, so at most one window of datagrams is in flight. The window
 //! grows while most of it arrives, and shrinks when most of it is lost. If requests bring nothing new, the node changes
-//! the supplier, and in the end gives up. The next comparison then finds the gaps again, or else
-//! a search.
+//! the supplier, and in the end gives up. The next comparison then finds the gaps again, or else a [`GapSearch`].
 //!
 //! # Forgotten gaps
-//! Finds gaps in the logs of attributes for which no request is planned any more.
+//! A search finds the gaps in the logs of attributes for which no request is planned any more.
 //!
 //! A node gives a gap up if no member answers. Usually the next comparison finds it again. But if the missing writes are
 //! superseded or expire meanwhile, the fingerprints are equal, and no comparison follows. The watermark would then stay

@@ -20,10 +20,8 @@ use crate::types::{Instant, NodeId, Phase};
 use crate::wire::{
     Header, Kind, RawStateListing, RawStateSums, STATE_BUCKETS, StateBuckets, StateListing, Writer, salted,
 };
-use digests::Directions;
-use digests::{ListingResponse, OwnLogs, write_listing};
-use sync::{Action, CATCH_UP_PAUSE_PART, UNKNOWN_RTT_PART, answer_timeout};
-use sync::{Position, SyncStatus};
+use digests::{Directions, ListingResponse, OwnLogs, write_listing};
+use sync::{Action, CATCH_UP_PAUSE_PART, Position, SyncStatus, UNKNOWN_RTT_PART, answer_timeout};
 
 /// The burst size of the repair budget is `repair_per_second` divided by this number.
 const SAVED_PART: u32 = 10;

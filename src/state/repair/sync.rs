@@ -1,11 +1,11 @@
-//! Detects that this node's state differs from a peer's. Each datagram header carries the sender's
-//! [fingerprint](crate::state). If it differs from this node's for a while, the nodes begin a *comparison* (an
-//! anti-entropy session) with their bucket sums.
+//! Detects that this node's state differs from a peer's, and drives the comparison with that peer.
+//!
+//! Each datagram header carries the sender's [fingerprint](crate::state). If it differs from this node's for a while, the
+//! nodes begin a *comparison* (an anti-entropy session) with their bucket sums.
 //!
 //! # A comparison
-//! Drives a *comparison* (an anti-entropy session) that this node has begun, until both fingerprints are equal. Each
-//! step is retried after a timeout. Otherwise a lost datagram would delay the repair until the next ping finds a
-//! difference.
+//! The node that has begun a comparison drives it until both fingerprints are equal. Each step is retried after a timeout.
+//! Otherwise a lost datagram would delay the repair until the next ping finds a difference.
 //!
 //! This node first sends the sums of all buckets. The peer answers with a listing of the versions that it holds. This
 //! node requests those that it lacks (see `fetch`), and sends the peer those that the peer lacks. Each step waits as

@@ -15,11 +15,10 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::{Key, StateRef};
 use crate::members::Members;
-use crate::state::Reader;
 use crate::state::encoding::{ContributionHead, DurableKey, durable_clock};
 use crate::state::keys::write::{Write, check_phase};
 use crate::state::store::{EntryStage, LogKind};
-use crate::state::{States, named_log};
+use crate::state::{Reader, States, named_log};
 use crate::types::{Class, MergeRule, NodeId, Phase, Refusal, Span};
 
 /// The number of bits of a clock that count the writes within one second.

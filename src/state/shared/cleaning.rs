@@ -9,8 +9,8 @@
 //!
 //! An entry that waits for another log is polled, at pauses that grow with its age.
 //!
-//! # Removals that come undone
-//! Reports an element or an amount that comes back, because a longer account has turned up after this node has dropped the
+//! # Returns
+//! An element or an amount comes back, and is reported, if a longer account has turned up after this node has dropped the
 //! shorter one, and has forgotten the removal. That takes an old folder, or a writer that was away for `down_retention`.
 //!
 //! The members that hold the longer account keep the removal if they have it, so the report waits for them.

@@ -13,11 +13,10 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::Reader;
-use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::Contribution;
 use crate::state::store::{Budget, EntryStage, FEW, Shape, Stamp};
+use crate::state::{Reader, States};
 use crate::types::{Class, Instant, MergeRule, NodeId, Span};
 use crate::wire::State;
 

@@ -11,11 +11,10 @@ use super::writer_logs::Role;
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::members::{LOCAL_SLOT, Members};
-use crate::state::Reader;
-use crate::state::States;
 use crate::state::encoding::{ContributionHead, ContributionWriter, Target};
 use crate::state::keys::write::{NewEntry, Room, value_len_max};
 use crate::state::store::{Exclusion, LogId, LogKind, Shape, Stamp};
+use crate::state::{Reader, States};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::Nature;
 

@@ -14,13 +14,12 @@ use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Key;
 use crate::members::Members;
-use crate::state::Reader;
-use crate::state::States;
 use crate::state::chains::earlier_generations;
 use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter};
 use crate::state::keys::write::{full_refusal, no_log_refusal, value_len_max};
 use crate::state::spread::store_entries::Replaced;
 use crate::state::store::{Budget, Full, LogId, LogRoom, Shape, Stamp};
+use crate::state::{Reader, States};
 use crate::types::{Class, MergeRule, Refusal};
 use crate::wire::WholePage;
 

@@ -6,8 +6,6 @@ use super::writer_logs::Role;
 use super::{SharedOp, SharedWrite};
 use crate::context::Context;
 use crate::members::Members;
-use crate::state::Reader;
-use crate::state::States;
 use crate::state::chains::Descent;
 use crate::state::encoding::extremes::{encode_steps, steps_with};
 use crate::state::encoding::{
@@ -15,6 +13,7 @@ use crate::state::encoding::{
 };
 use crate::state::keys::write::{NewEntry, Room, check_key, check_phase, value_len_max};
 use crate::state::store::{FEW, LogId, Rules, Shape, Stamp, Time};
+use crate::state::{Reader, States};
 use crate::types::{MergeRule, Refusal, Span};
 use crate::wire::Nature;
 

@@ -17,11 +17,10 @@ use crate::bounded::{LogSlot, MemberSlot};
 use crate::context::Context;
 use crate::members::Members;
 use crate::members::table::Table;
-use crate::state::Reader;
 use crate::state::encoding::DurableKey;
 use crate::state::keys::write::{NewEntry, Room, no_log_refusal};
 use crate::state::store::{HEADER_KEY, LogId, LogKind, Stamp, Store, header_of_log};
-use crate::state::{States, named_log};
+use crate::state::{Reader, States, named_log};
 use crate::types::{Instant, MergeRule, Refusal, Span};
 use crate::wire::{Nature, shared_hash};
 

@@ -2,8 +2,7 @@
 //! entry is intact.
 //!
 //! # The time of a write
-//! Stores the time at which an entry of the replicated state was written, even if this was before the node's clock
-//! began.
+//! An entry has the time at which it was written, even if this was before the node's clock began.
 //!
 //! The clock of a node may begin at 0 when the node starts, but a new member also receives entries that are days old.
 //! If the times of these entries were stored as [`Instant::as_nanos`], which is 0 for all times before the beginning of

@@ -2,7 +2,6 @@
 //! value skips them. There are three kinds.
 //!
 //! # Overwritten entries
-//!
 //! When an entry takes effect, the entries that it supersedes move to such a list, where the retractions are
 //! too. So a search for a value skips them without a look at them. The entries in the other lists may be superseded as well.
 //!
@@ -14,7 +13,7 @@
 //! of a list stay where they are, so a reader must still check each entry that it finds.
 //!
 //! # Entries that are marked as unset
-//! Marks the entries of a shared key as [unset](crate::state::shared::unsets) in one step, however many they are.
+//! The entries of a shared key are marked as [unset](crate::state::shared::unsets) in one step, however many they are.
 //!
 //! The mark is on the first entry of a [list](super::siblings), and stands for the whole list. Later entries go to a list
 //! with another group number. An entry leaves its marked list when a retraction overwrites it.

@@ -4,8 +4,6 @@
 //! write first, and an index has one name of each tree. The names of one write are a *list* in that tree, in the order of
 //! their arrival. Most trees have one name, and then take neither time nor physical memory.
 //!
-//! The mentions of sets are in the same table.
-//!
 //! The names of entries that are [excluded](super::inactive) have another [`Visibility`], so a search need not skip them.
 //!
 //! A large set takes many entries. So the same table has all that these entries *mention*: their elements, and the

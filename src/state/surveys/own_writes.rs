@@ -7,7 +7,7 @@
 //! their numbers. A log gets a new number after it has changed, so each member confirms a number once, and later surveys skip it.
 //!
 //! # Overwrites
-//! Keeps a survey truthful while this node overwrites the writes that it asks about.
+//! A survey must stay truthful while this node overwrites the writes that it asks about.
 //!
 //! A page leaves out superseded entries. So the watermark of a member can pass a write, although the member has neither
 //! that write nor a later one of its key. Each such overwrite therefore raises the version that the survey asks for. A

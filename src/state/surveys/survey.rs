@@ -9,13 +9,11 @@
 //! if they are many. A survey may also ask whether the writes are on disk. Both need the section `survey_of_logs`, which
 //! `disk` answers.
 
-use super::own_writes::Overwrites;
-use super::own_writes::{Archived, Confirmed, Page};
+use super::own_writes::{Archived, Confirmed, Overwrites, Page};
 use super::survey_answers::Answers;
 use crate::bounded::MemberSlot;
 use crate::context::Message;
-use crate::state::disk::Kept;
-use crate::state::disk::Ticket;
+use crate::state::disk::{Kept, Ticket};
 use crate::state::messages::survey_of_logs::{Logs, Question, RawLogsSurveyed, Status, SurveyOfLogs};
 use crate::state::store::{Stamp, Store};
 use crate::types::{Instant, NodeId, Span};
