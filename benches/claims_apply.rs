@@ -19,7 +19,8 @@ mod support;
 
 use std::time::Duration;
 
-use bruit::{Rng, Span};
+use bruit::Span;
+use bruit::internals::Rng;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 
 use support::cluster::{Batch, CLAIMS_IN_FULL, Cluster};

@@ -14,7 +14,7 @@ mod support;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 
 use support::cluster::{CLAIMS_BESIDE_ACK, Cluster, DATAGRAM};

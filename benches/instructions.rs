@@ -12,8 +12,9 @@ mod support;
 
 use std::hint::black_box;
 
-use bruit::wire::{Binding, Kind};
-use bruit::{Class, Counters, Input, Node, Order, Publication, Rng, SharedValue, Span, Topic, Transmit};
+use bruit::internals::Rng;
+use bruit::internals::wire::{Binding, Kind};
+use bruit::{Class, Counters, Input, Node, Order, Publication, SharedValue, Span, Topic, Transmit};
 use gungraun::{
     Callgrind, EntryPoint, EventKind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main,
 };

@@ -12,7 +12,7 @@ mod support;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use bruit::seal::Key;
 use bruit::wire::Kind;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};

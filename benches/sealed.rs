@@ -12,7 +12,7 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 use aegis::aegis128l::Aegis128L;
-use bruit::Rng;
+use bruit::internals::Rng;
 use bruit::seal::Key;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 

@@ -17,8 +17,9 @@ mod support;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
+use bruit::internals::Rng;
 use bruit::wire::Kind;
-use bruit::{Input, Rng, Span};
+use bruit::{Input, Span};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 
 use support::cluster::{Batch, Cluster, DATAGRAM};

@@ -19,7 +19,8 @@ mod support;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use bruit::{Class, Input, Rng, SharedOp, SharedWrite, Span};
+use bruit::internals::Rng;
+use bruit::{Class, Input, SharedOp, SharedWrite, Span};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 
 use support::cluster::{Batch, Cluster, DATAGRAM};

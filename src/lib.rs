@@ -99,11 +99,8 @@
 //! - `sim-hooks`: what the crate `bruit-sim`, the simulator, needs to look into a node. Programs have no use for it.
 //!
 //! # Wire format and data folders
-//! A program that only runs a node needs neither of these modules.
-//!
-//! - [`wire`]: the layout of datagrams. `docs/wire.md` specifies it, and `docs/protocol.md` the behavior, for authors of
-//!   a peer in another language.
-//! - [`folder`]: the files in which a node survives a restart.
+//! `docs/wire.md` specifies the datagrams, and `docs/protocol.md` the behavior, for authors of a peer in another
+//! language. With [`folder`], a node in your own event loop survives a restart.
 //!
 //! # Reading the source
 //! `ARCHITECTURE.md` has a map of the code, a glossary and the reasons for its design. Begin with `node/receive.rs` and
@@ -148,24 +145,22 @@ pub mod wire;
 
 pub use averaging::{Aggregate, Estimate, Sketch};
 pub use config::{
-    ACCUSERS_MAX, Applicant, Config, DIRECT_PINGS_MAX, FANOUT_MAX, FastSuspicion, HELPER_ROUNDS_MAX, HELPERS_MAX,
-    Identity, Limits, Params, Profile, QUESTION_PAYLOAD_MAX, QuestionLimits, Rule, RumorStart, SeenVoters, Sends,
-    Standing, Voters, VotersError, ZoneLink, ZoneLinks,
+    Applicant, Config, FastSuspicion, Identity, Limits, Params, Profile, QUESTION_PAYLOAD_MAX, QuestionLimits, Rule,
+    RumorStart, SeenVoters, Sends, Standing, Voters, VotersError, ZoneLink, ZoneLinks,
 };
 pub use events::{Capacity, Event, JoinRefusal, Key, MemberRef, Notice, RumorRef, StateRef, Stranded};
-pub use measure::{Counters, Histogram, NodeHistograms, Refused, Summary};
-pub use members::{MemberView, TagKey, Tags, TagsError, ZoneTraffic, ZoneView};
-pub use node::{Handover, Input, Node, SnapshotPart, SnapshotStatus, Transmit, extensions};
+pub use measure::{Counters, Summary};
+pub use members::{MemberView, TagKey, TagsError, ZoneTraffic, ZoneView};
+pub use node::{Handover, Input, Node, SnapshotPart, Transmit};
 pub use proposals::{ConsensusGroup, Proposal, ProposalOutcome, ProposalRules, Proposals};
 pub use questions::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
 pub use rumors::{Order, Publication};
 pub use snapshot::RestoreError;
-pub use state::{
-    Coverage, Folding, Inability, SharedContribution, SharedOp, SharedValue, SharedWrite, Stamp, StateView, Write,
-};
+pub use state::{Coverage, SharedContribution, SharedOp, SharedValue, SharedWrite, Stamp, StateView, Write};
 pub use text::{NameError, ParseError, Severity};
 pub use types::{
-    BootId, Class, ClusterKey, ConfigError, DropReason, Incarnation, Instant, MergeRule, NAME_MAX, Name, NodeId,
-    PLAUSIBLE_LIVES, Phase, Refusal, Rng, RumorId, Span, Topic,
+    BootId, Class, ClusterKey, ConfigError, DropReason, Incarnation, Instant, MergeRule, NAME_MAX, Name, NodeId, Phase,
+    Refusal, RumorId, Span, Topic,
 };
-pub use wire::{KEY_MAX, Mode};
+pub use wire::sections::state_page::KEY_MAX;
+pub use wire::sections::state_repair::Mode;

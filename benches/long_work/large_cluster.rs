@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit::wire::{State, Writer};
+use bruit::internals::wire::{State, Writer};
 use bruit::{
     Class, Config, Incarnation, Limits, Node, Params, Phase, Publication, Question, QuestionLimits, SharedOp, Topic,
     Voters, ZoneLinks,

@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
-use bruit::wire::Writer;
+use bruit::internals::Rng;
+use bruit::internals::wire::Writer;
 use bruit::{
-    BootId, Class, Config, Identity, Instant, Limits, MergeRule, Node, Params, Refusal, Rng, SharedOp, SharedWrite,
-    Span, Write,
+    BootId, Class, Config, Identity, Instant, Limits, MergeRule, Node, Params, Refusal, SharedOp, SharedWrite, Span,
+    Write,
 };
 
 use super::puppets::{LABEL, Puppet, addr_of, number_of};

@@ -3,8 +3,9 @@
 
 use std::ops::Range;
 
-use bruit::wire::{Draft, Kind, Nature, RawStatePage, State, StateEntry, StateHead, Writer};
-use bruit::{Class, Config, Limits, MergeRule, NodeId, Rng, SharedContribution, SharedOp, SharedValue, Stamp};
+use bruit::internals::Rng;
+use bruit::internals::wire::{Draft, Kind, Nature, RawStatePage, State, StateEntry, StateHead, Writer};
+use bruit::{Class, Config, Limits, MergeRule, NodeId, SharedContribution, SharedOp, SharedValue, Stamp};
 
 use super::network::{Meter, Network};
 use super::puppets::Puppet;

@@ -3,10 +3,11 @@
 
 use std::net::SocketAddr;
 
-use bruit::wire::{
+use bruit::internals::Rng;
+use bruit::internals::wire::{
     Binding, Claim, Datagram, Header, Kind, MIN_MAX_DATAGRAM, Profile, RawAck, RawClaim, Section, State, Writer,
 };
-use bruit::{BootId, ClusterKey, Incarnation, Node, NodeId, Rng};
+use bruit::{BootId, ClusterKey, Incarnation, Node, NodeId};
 
 pub const LABEL: &str = "long";
 /// The zones of the puppets, in turn.
@@ -64,7 +65,7 @@ impl Puppet {
 
     /// Writes the profile of this puppet. Returns whether there was room.
     pub fn write_profile(&self, writer: &mut Writer<'_>) -> bool {
-        let (claim, addr, protocol) = (self.claim(), addr_of(self.number), bruit::wire::PROTOCOL);
+        let (claim, addr, protocol) = (self.claim(), addr_of(self.number), bruit::internals::wire::PROTOCOL);
         let tags = if self.number.is_power_of_two() { b"\x04role\x06sparse" } else { b"\x04role\x06worker" };
         let (name, zone) = (&self.name, self.zone());
         Profile { claim, boot: self.boot, addr, protocol, name, zone, tags }.write(writer)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit::wire::{Kind, RawPing, RawPingRequest, RawRumorSync, Rumor};
+use bruit::internals::wire::{Kind, RawPing, RawPingRequest, RawRumorSync, Rumor};
 use bruit::{
     Class, Config, Limits, Node, NodeId, Order, Params, Question, QuestionEvent, QuestionId, QuestionLimits, RumorId,
     Span, Topic,
@@ -132,7 +132,9 @@ fn relay(network: &mut Network<'_>, limits: &Limits) {
         }
         network.run(1);
         if is_closed {
-            network.command(0, "note_unreachable", |node, now| node.note_unreachable(now, addr_of(TARGET)));
+            network.command(0, "unreachable", |node, now| {
+                node.handle_input(now, bruit::Input::Unreachable { to: addr_of(TARGET) }).expect("it is never refused")
+            });
         }
         network.run(150);
     }

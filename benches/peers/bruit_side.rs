@@ -3,8 +3,9 @@
 
 use std::hint::black_box;
 
-use bruit::wire::{OVERHEAD, RawAck, RawClaim, SECTION_HEADER};
-use bruit::{Config, Input, Limits, Node, Params, Rng, Span};
+use bruit::internals::Rng;
+use bruit::internals::wire::{OVERHEAD, RawAck, RawClaim, SECTION_HEADER};
+use bruit::{Config, Input, Limits, Node, Params, Span};
 
 use crate::calls::Calls;
 use crate::side::{Engine, STORM_PINGS, Sent, Side};

@@ -7,8 +7,9 @@
 
 use std::hint::black_box;
 
-use bruit::wire::{Kind, OVERHEAD};
-use bruit::{Config, Input, Limits, Params, Rng, Span};
+use bruit::internals::Rng;
+use bruit::internals::wire::{Kind, OVERHEAD};
+use bruit::{Config, Input, Limits, Params, Span};
 
 use crate::calls::Calls;
 use crate::side::{Cost, Sent, measured};

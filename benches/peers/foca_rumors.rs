@@ -9,7 +9,7 @@
 use std::hint::black_box;
 use std::num::{NonZeroU8, NonZeroU64, NonZeroUsize};
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use foca::{BroadcastHandler, Codec, Config, Foca, Header, Invalidates, Member, Message};
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64;

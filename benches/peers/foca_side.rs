@@ -10,7 +10,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use foca::{Codec, Config, Foca, Header, Member, Message, NoCustomBroadcast, Notification, Runtime, Timer};
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64;

@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn the_last_ones_are_known_and_the_oldest_forgotten() {
         let mut heard = Heard::new();
-        let mut dice = bruit::Rng::from_seed(1);
+        let mut dice = bruit::internals::Rng::from_seed(1);
         let numbers: Vec<NonZeroU64> =
             std::iter::repeat_with(|| dice.next_u64()).filter_map(NonZeroU64::new).take(3 * REMEMBERED).collect();
         for (at, &number) in numbers.iter().enumerate() {

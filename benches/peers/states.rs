@@ -7,7 +7,7 @@
 
 use std::hint::black_box;
 
-use bruit::Rng;
+use bruit::internals::Rng;
 
 use crate::bruit_state::BruitStates;
 use crate::calls::{self, Calls};

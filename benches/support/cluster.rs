@@ -9,13 +9,14 @@ use std::hint::black_box;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use bruit::seal::{Key, Keyring, Sealing};
-use bruit::wire::{
+use bruit::internals::Rng;
+use bruit::internals::wire::{
     Binding, Claim, Datagram, Header, Kind, MIN_MAX_DATAGRAM, OVERHEAD, OVERHEAD_SEALED, Profile, RawAck, RawClaim,
     RawPing, RawPingRequest, RawRumor, Rumor, SECTION_HEADER, Section, State, Writer,
 };
+use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{
-    BootId, Class, ClusterKey, Config, Identity, Incarnation, Input, Instant, Limits, Name, Node, NodeId, Params, Rng,
+    BootId, Class, ClusterKey, Config, Identity, Incarnation, Input, Instant, Limits, Name, Node, NodeId, Params,
     RumorId, Span, Topic,
 };
 
@@ -605,7 +606,7 @@ fn write_profile(peer: &Peer, writer: &mut Writer<'_>) -> bool {
         claim: claim_of(peer, peer.id),
         boot: peer.boot,
         addr: addr_of(peer.number),
-        protocol: bruit::wire::PROTOCOL,
+        protocol: bruit::internals::wire::PROTOCOL,
         name: &peer.name,
         zone: "",
         tags: &[],

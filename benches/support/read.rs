@@ -2,7 +2,7 @@
 
 use std::hint::black_box;
 
-use bruit::wire::{Binding, Datagram, Section};
+use bruit::internals::wire::{Binding, Datagram, Section};
 
 /// Checks and reads a datagram. Returns the number of its records, such as claims.
 pub fn read(bytes: &[u8], binding: &Binding) -> usize {

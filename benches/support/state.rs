@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use bruit::wire::{Draft, Nature, StateEntry, StateHead};
+use bruit::internals::wire::{Draft, Nature, StateEntry, StateHead};
 use bruit::{Class, Write};
 
 use super::cluster::{Batch, Cluster, Peer};
@@ -34,7 +34,7 @@ pub struct Page<'a> {
 impl Page<'_> {
     /// Adds the page to a datagram. Returns `false` if the page does not fit. The datagram then contains only a part of
     /// the page and must not be used.
-    fn write(&self, peers: &[Peer], writer: &mut bruit::wire::Writer<'_>) -> bool {
+    fn write(&self, peers: &[Peer], writer: &mut bruit::internals::wire::Writer<'_>) -> bool {
         let (owner, generation) = (peers[self.owner].id, peers[self.owner].incarnation.generation());
         let upto = self.base + self.keys.len() as u64;
         if !(StateHead { owner, life: generation, base: self.base, upto, floor: 0, beyond: 0 }).write(writer) {

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 
 use engine::Params;
+use engine::internals::key_text::parse;
 use engine::net::key_file;
 use engine::seal::Sealing;
-use engine::seal::key_text::parse;
 use zeroize::Zeroizing;
 
 use crate::failure::{bruit_status, fail};

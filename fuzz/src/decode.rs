@@ -4,7 +4,7 @@
 //! behind the checksum is reached. The writer is the reference: when an accepted datagram is written again, the bytes
 //! must be the same.
 
-use bruit::wire::{
+use bruit::internals::wire::{
     Datagram, Header, Kind, MAX_MAX_DATAGRAM, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, Sections, Writer,
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -26,7 +26,7 @@ pub fn run(input: &[u8]) {
     let overhead = if header.intro.is_some() { OVERHEAD_INTRO } else { OVERHEAD };
     let body = &datagram[overhead - CHECK..datagram.len() - CHECK];
     if let Ok(sections) = Sections::check(body) {
-        let _may_be_invalid = bruit::extensions::check(sections);
+        let _may_be_invalid = bruit::internals::extensions::check(sections);
     }
     if is_canonical(body) {
         assert_eq!(written(&header, &records), datagram, "written again, the bytes differ");

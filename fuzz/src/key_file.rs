@@ -3,7 +3,7 @@
 //! If a text has valid keys, they are the same after they have been written as `bruit keygen` writes them. Otherwise the
 //! error names the line with the mistake, and does not contain the text of the line.
 
-use bruit::seal::key_text::{parse, write};
+use bruit::internals::key_text::{parse, write};
 
 /// Reads the input as a key file, and checks the result. Returns whether it has valid keys.
 pub fn run(input: &[u8]) -> bool {

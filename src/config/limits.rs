@@ -104,7 +104,7 @@ pub struct Limits {
     /// The number of logs that this node holds. A log has the keys of one writer: there is one for each member with
     /// ephemeral attributes, and up to four for each process that has written shared keys or durable attributes. Default:
     /// 1,280, which is a quarter more than the number of members, but at most 8,192. Beyond this limit, a new log
-    /// replaces one without keys, and the members [fold](crate::Node::folding) (merge) the logs of former writers once
+    /// replaces one without keys, and the members fold (merge) the logs of former writers once
     /// there are this many of them.
     ///
     /// There is always room for as many logs as [`state_keys`](Self::state_keys), so that each key can have another

@@ -10,7 +10,7 @@ mod params;
 mod voters;
 mod zone_links;
 
-pub use crate::wire::Mode;
+pub use crate::wire::sections::state_repair::Mode;
 pub use fast_suspicion::FastSuspicion;
 pub use limits::{
     ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, Limits, QUESTION_PAYLOAD_MAX,

@@ -242,7 +242,7 @@ impl Params {
         })
     }
 
-    /// Declares the voters, so that [`Node::seen_voters`](crate::Node::seen_voters) tells whether the node sees a
+    /// Declares the voters, so that the node can tell whether it sees a
     /// majority of them. [`Params::with_fence`] does this too. Declare them at every voter.
     #[must_use]
     pub fn with_voters(self, voters: Voters) -> Self {

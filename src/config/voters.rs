@@ -129,7 +129,7 @@ impl Voters {
     }
 
     /// Counts the voters among all members that a node knows, itself included. Each member is given by its state and
-    /// its tags. The count ignores seats and forgotten voters, unlike [`Node::seen_voters`](crate::Node::seen_voters).
+    /// its tags. The count ignores seats and forgotten voters, unlike that of a node.
     pub fn seen<'a, T>(&self, members: impl IntoIterator<Item = (State, T)>) -> SeenVoters
     where
         T: IntoIterator<Item = (&'a str, &'a str)>,

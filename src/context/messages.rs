@@ -1,7 +1,7 @@
 //! The messages that a node can queue, as plain data. `src/node/transmit/messages.rs` writes them.
 //!
 //! A message is the main content of one datagram. Between members, the datagram can also contain updates, rumors and
-//! state if there is room. New messages are [extensions](crate::extensions).
+//! state if there is room. New messages are [extensions](crate::internals::extensions).
 
 use zerocopy::{Immutable, IntoBytes, TryFromBytes};
 

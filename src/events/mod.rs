@@ -62,7 +62,7 @@ pub enum Event {
     /// incarnation, when the member's zone becomes reachable again.
     Refuted(MemberRef),
     /// A member has been declared dead, by this node or by another member. Also reported when the member's zone becomes
-    /// [unreachable](crate::Node::is_unreachable), and then again if the member is declared dead later. A joining node
+    /// unreachable, and then again if the member is declared dead later. A joining node
     /// reports the members that are dead already, without an [`Event::Up`] before.
     Failed(MemberRef),
     /// A member has left the cluster, or an operator has removed it.
@@ -236,8 +236,7 @@ mod forms {
     }
 
     /// The result lacks the rumor's index in the store. So it does not equal the original, and
-    /// [`Node::rumor`](crate::Node::rumor) returns `None` for it. [`Node::retained`](crate::Node::retained) finds the
-    /// rumor by its id.
+    /// [`Node::rumor`](crate::Node::rumor) returns `None` for it.
     impl<'de> Deserialize<'de> for RumorRef {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let Fields { id, topic, class, age, hops, len } = Fields::deserialize(deserializer)?;
@@ -304,8 +303,8 @@ pub struct RumorRef {
     pub topic: Topic,
     /// The priority of the rumor.
     pub class: Class,
-    /// The estimated time from the publication to the delivery, or to the call of
-    /// [`Node::retained`](crate::Node::retained). It is the time spent in each node on the path, plus half a round trip
+    /// The estimated time from the publication to the delivery, or to the moment at which it is read
+    /// again. It is the time spent in each node on the path, plus half a round trip
     /// for each hop. A hop counts as zero while its receiver has not measured the round-trip time.
     pub age: Span,
     /// The number of hops that the rumor took to this node: 1 if it came straight from its origin, 0 if this node is

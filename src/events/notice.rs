@@ -60,7 +60,7 @@ pub enum Notice {
         /// The number of members that reported the address `seen`.
         members: u32,
     },
-    /// This node now advertises another address: see [`Node::set_addr`](crate::Node::set_addr).
+    /// This node now advertises another address.
     AddressChanged {
         /// The former address.
         from: SocketAddr,
@@ -151,7 +151,7 @@ pub enum Notice {
         os_error: Option<i32>,
     },
     /// A member refuses the datagrams of this node, and seals its own with another key that this node has. So this node
-    /// now seals with that key: see [`Node::adopted_key`](crate::Node::adopted_key). This notice is not repeated.
+    /// now seals with that key. This notice is not repeated.
     KeyAdopted {
         /// The address of the member.
         at: SocketAddr,
@@ -226,7 +226,7 @@ pub enum Notice {
     /// snapshot. This notice is not repeated.
     MemoryDamaged,
     /// A write to a shared key has no effect, or an unset has not removed all that it should, because the cluster has
-    /// [folded](crate::Node::folding) its shared keys without knowing of the write. This happens only after a member
+    /// folded its shared keys without knowing of the write. This happens only after a member
     /// was away for longer than [`down_retention`](crate::Config::down_retention), a backup of a data folder was
     /// restored, or separately founded clusters have merged. Check the value of the key: a node that has missed several
     /// folds cannot tell which of its writes they contain, and reports all. This notice is not repeated.
@@ -241,7 +241,7 @@ pub enum Notice {
         /// The number of writes that were not named.
         count: u64,
     },
-    /// The shared keys need a [fold](crate::Node::folding), which waits for a member. If the store fills up meanwhile,
+    /// The shared keys need a fold, which waits for a member. If the store fills up meanwhile,
     /// writes are refused.
     FoldWaits {
         /// The id of the member.

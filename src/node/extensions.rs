@@ -210,7 +210,7 @@ const _: () = {
 /// Returns [`DropReason::BadSection`] if the length of a section does not match its kind and its number of records, and
 /// [`DropReason::BadRecord`] if a value is out of range. The datagram is then dropped as a whole.
 ///
-/// [`Datagram::open`]: crate::wire::Datagram::open
+/// [`Datagram::open`]: crate::internals::wire::Datagram::open
 pub fn check(sections: Sections<'_>) -> Result<(), DropReason> {
     sections.extensions().try_for_each(check_one)
 }

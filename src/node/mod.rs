@@ -70,7 +70,7 @@ pub enum Input<'a> {
     Leave,
     /// Remove a member that is dead or in an unreachable zone. To all members, it then counts as having left.
     Remove(NodeId),
-    /// Publish a rumor to all members. [`Node::published`] returns its id.
+    /// Publish a rumor to all members. [`Node::publish`] also returns its id.
     ///
     /// Rumors that are published before the next call of [`Node::poll_transmit`] can share datagrams.
     Publish(Publication<'a>),
@@ -93,8 +93,7 @@ pub enum Input<'a> {
     /// Start a *survey*: ask all members up to which version they hold one owner's writes. Replaces the previous
     /// survey.
     ///
-    /// [`Node::coverage`] returns how many members hold all writes up to a version. [`Node::surveyed`] returns the
-    /// answer of each member.
+    /// [`Node::coverage`] returns how many members hold all writes up to a version.
     Survey {
         /// The owner of the writes.
         owner: NodeId,

@@ -152,6 +152,7 @@ impl Node {
     ///
     /// # Panics
     /// If they do not agree, which is a bug in this library. No peer and no driver can cause it.
+    #[doc(hidden)]
     #[cfg(feature = "sim-hooks")]
     pub fn check_invariants(&self) {
         let (cx, members) = (&self.cx, &self.members);

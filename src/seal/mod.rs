@@ -28,8 +28,8 @@
 //! [`BootId`](crate::BootId), an attacker can read and forge datagrams. Take a new one from
 //! [`BootId::random`](crate::BootId::random) for each node that you create. `net::Builder` does that itself.
 //!
-//! A member that misses a change of keys [adopts](crate::Node::adopted_key) the key of the others if it has that key.
-//! If it does not, [`Node::missing_key`](crate::Node::missing_key) says so.
+//! A member that misses a change of keys adopts the key of the others if it has that key.
+//! If it does not, it is locked out, and not ready.
 //!
 //! Each key is made for one [`Cipher`], and datagrams name only the key. So all nodes agree on the cipher, and a
 //! cluster changes it as it replaces a key. A node that does not know the cipher reports the key as missing.
@@ -38,16 +38,16 @@
 //! with the feature `aes`. So only the ciphers depend on the features, not the code that uses them. `SECURITY.md` says
 //! what sealing protects from, and what it does not. `docs/wire.md` specifies the format of sealed datagrams.
 
-mod cipher;
+pub(crate) mod cipher;
 mod key;
 #[cfg(feature = "seal")]
-pub mod key_text;
+pub(crate) mod key_text;
 mod keyring;
 pub(crate) mod removal;
 mod window;
 
-pub(crate) use cipher::Nonce;
-pub use cipher::{Cipher, TAG_LEN};
+pub use cipher::Cipher;
+pub(crate) use cipher::{Nonce, TAG_LEN};
 pub use key::{Key, KeyId, default_key_path};
 pub use keyring::{KEYS_MAX, Keyring, KeyringError, Sealing};
 pub use removal::KeyFingerprint;
@@ -61,6 +61,7 @@ pub use key::KeyError;
 closed_enum! {
     /// The reason for which a datagram was dropped because of its seal. [`DropReason`] has all other
     /// reasons.
+    #[doc(hidden)]
     SealDrop {
         /// The datagram was changed on its way, or its sender does not have the key whose id it names.
         Forged = "seal_forged",
@@ -75,6 +76,7 @@ closed_enum! {
 }
 
 /// The number of datagrams dropped for each [`SealDrop`].
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SealDrops([u64; SealDrop::ALL.len()]);
 

@@ -44,7 +44,7 @@ closed_enum! {
         /// The checksum is wrong: the datagram was damaged, or it was made for another cluster label or for another
         /// instance of the sender or receiver.
         Corrupt = "corrupt",
-        /// A [section](crate::wire) is truncated, or its length does not match its kind and its number of records.
+        /// A section is truncated, or its length does not match its kind and its number of records.
         BadSection = "bad_section",
         /// A record in a section holds an invalid value, such as an unknown state, or a name that does not hash to its
         /// id.
@@ -94,7 +94,7 @@ pub enum Refusal {
     NotJoined,
     /// The node is a member, but not [ready](crate::Node::is_ready): it may lack shared keys of its cluster.
     NotReady,
-    /// The node may still lack the result or the input of a [fold](crate::Node::folding), so it cannot unset a counter, a
+    /// The node may still lack the result or the input of a fold, so it cannot unset a counter, a
     /// set, a maximum or a minimum yet.
     BehindFold,
     /// The payload is longer than a rumor may be.

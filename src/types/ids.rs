@@ -253,7 +253,7 @@ impl Incarnation {
     }
 
     /// Returns whether a claim with the incarnation `self` is plausible if `known` is the last known incarnation of the
-    /// node. Its generation may be at most [`PLAUSIBLE_LIVES`] higher.
+    /// node. Its generation may be at most 2^20 higher.
     #[must_use]
     pub fn plausible_after(self, known: Self) -> bool {
         self.generation() <= known.generation().saturating_add(PLAUSIBLE_LIVES)

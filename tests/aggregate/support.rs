@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit::wire::Section;
+use bruit::internals::wire::Section;
 use bruit::{Profile, Span};
 use bruit_sim::{HostId, Latency, Link, Observer, Passing, Spec, World};
 

@@ -1,6 +1,6 @@
 //! Writes datagrams for tests that seem to come from a certain node: adds a header and a checksum to given records.
 
-use bruit::wire::{Binding, Header, Writer};
+use bruit::internals::wire::{Binding, Header, Writer};
 use bruit::{BootId, ClusterKey};
 
 use super::cast::{Actor, LABEL};

@@ -7,7 +7,7 @@
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use arbitrary::{Result, Unstructured};
-use bruit::wire::{
+use bruit::internals::wire::{
     BUCKETS, Claim, Cookie, Digest, Held, Hello, Kind, LogDigest, NackReason, Nature, Progress, RawSequence,
     RawStateListing, RumorIds, STATE_BUCKETS, SeedStatus, State, StateHead, StatePoint, StateWant,
 };
@@ -110,7 +110,11 @@ pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
                 rumors: u.arbitrary()?,
                 state: u.arbitrary()?,
             };
-            Record::Surveyed { nonce: small(u)?, progress, readiness: *u.choose(bruit::wire::ReadyStatus::ALL)? }
+            Record::Surveyed {
+                nonce: small(u)?,
+                progress,
+                readiness: *u.choose(bruit::internals::wire::ReadyStatus::ALL)?,
+            }
         }
     })
 }
@@ -229,7 +233,7 @@ fn state_listing(u: &mut Unstructured<'_>) -> Result<Record> {
     for _ in 0..u.int_in_range(0..=8)? {
         let (owner, known) = (node_id(u)?, (sequence(u)?, u.arbitrary()?));
         if (first..=last).contains(&owner) {
-            head.add(bruit::wire::state_bucket_of(owner));
+            head.add(bruit::internals::wire::state_bucket_of(owner));
             logs.push(LogDigest::of(owner, small(u)?.max(1), known, head.salt()));
         }
     }
@@ -323,7 +327,7 @@ fn member(u: &mut Unstructured<'_>) -> Result<Member> {
         claim,
         boot,
         addr: address(u)?,
-        protocol: if kind < 240 { bruit::wire::PROTOCOL } else { version },
+        protocol: if kind < 240 { bruit::internals::wire::PROTOCOL } else { version },
         name,
         zone: text(u, 16)?,
         tags: tags(u)?,

@@ -1,6 +1,6 @@
 //! Reads datagrams in tests as a receiver does, with all checks in the right order.
 
-use bruit::wire::{Binding, Datagram, Header};
+use bruit::internals::wire::{Binding, Datagram, Header};
 use bruit::{ClusterKey, DropReason};
 
 use super::cast::{CAST, LABEL};

@@ -2,7 +2,7 @@
 
 use core::net::SocketAddr;
 
-use bruit::wire::{
+use bruit::internals::wire::{
     BUCKETS, Claim, Cookie, Digest, Draft, Flows, Hello, Kind, LogDigest, NackReason, Nature, Profile, Progress,
     RawAck, RawAverages, RawClaim, RawCookie, RawDigest, RawFlow, RawHello, RawLeave, RawListing, RawNack, RawPage,
     RawPageRequest, RawPing, RawPingRequest, RawRumorIds, RawRumorPage, RawRumorSync, RawStateListing, RawStatePage,
@@ -42,7 +42,7 @@ pub enum Record {
     StateWalk { nonce: u64, cookie: u64, from: StatePoint, datagrams: u8 },
     StateSpan { nonce: u64, from: StatePoint, to: StatePoint, part: u8, parts: u8 },
     Survey { nonce: u32, owner: NodeId, life: u32 },
-    Surveyed { nonce: u32, progress: Progress, readiness: bruit::wire::ReadyStatus },
+    Surveyed { nonce: u32, progress: Progress, readiness: bruit::internals::wire::ReadyStatus },
     Averages { tone: Tone, numbers: Vec<Averaged> },
     Unknown(u8),
 }

@@ -3,8 +3,9 @@
 
 use aegis::aegis128l::{Aegis128L, Aegis128LMac};
 use aegis::aegis256::Aegis256;
-use bruit::seal::{Key, TAG_LEN};
-use bruit::wire::{FLAG_INTRO, OVERHEAD, OVERHEAD_INTRO, SUITE_SEALED};
+use bruit::internals::TAG_LEN;
+use bruit::internals::wire::{FLAG_INTRO, OVERHEAD, OVERHEAD_INTRO, SUITE_SEALED};
+use bruit::seal::Key;
 
 use super::envelope::Envelope;
 use super::reseal::CHECK;

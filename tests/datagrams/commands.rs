@@ -40,7 +40,7 @@ fn each_call_returns_what_belongs_to_it() {
     assert_eq!(used(&node, "topics"), 0);
 
     node.receive(NOW, CAST[1].addr, b"garbage");
-    node.note_unreachable(NOW, CAST[1].addr);
+    node.handle_input(NOW, bruit::Input::Unreachable { to: CAST[1].addr }).expect("it is never refused");
     node.tick(NOW);
     assert_eq!(node.counters().dropped(DropReason::Short), 1);
     assert_eq!((node.leave(NOW), node.phase(), node.leave(NOW)), (Ok(()), Phase::Left, Err(Refusal::NotRunning)));

@@ -1,7 +1,7 @@
 //! Sends invalid datagrams to a real node: one for each reason to drop a datagram, and copies of valid datagrams with
 //! one flipped bit. The node must drop each of them for the right reason, and none may change its state (R20).
 
-use bruit::wire::{Datagram, Kind, MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD, SECTION_HEADER, StateHead};
+use bruit::internals::wire::{Datagram, Kind, MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD, SECTION_HEADER, StateHead};
 use bruit::{BootId, DropReason, Input, Node, NodeId};
 
 use super::anna::{drain, feed, from, idle, introduce, with_one_member};

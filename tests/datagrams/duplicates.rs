@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
+use bruit::internals::Rng;
 use bruit::wire::{Kind, MIN_MAX_DATAGRAM};
-use bruit::{
-    Class, Counters, DropReason, Event, Input, Instant, Node, NodeId, Order, Phase, Rng, RumorId, Span, Topic,
-};
+use bruit::{Class, Counters, DropReason, Event, Input, Instant, Node, NodeId, Order, Phase, RumorId, Span, Topic};
 
 use super::anna;
 use super::rumor_letters::opened;

@@ -1,9 +1,8 @@
 //! Runs the fuzz script for folds on random bytes, without a fuzzer, and tests single pages that no writer would send.
 
-use bruit::wire::{MIN_MAX_DATAGRAM, Nature, StateHead};
-use bruit::{
-    Class, Config, Input, Limits, Node, NodeId, Profile, Rng, SharedOp, SharedValue, SharedWrite, Span, Stamp,
-};
+use bruit::internals::Rng;
+use bruit::internals::wire::{MIN_MAX_DATAGRAM, Nature, StateHead};
+use bruit::{Class, Config, Input, Limits, Node, NodeId, Profile, SharedOp, SharedValue, SharedWrite, Span, Stamp};
 
 use super::anna::{NOW, feed, from, node_with, with_one_member};
 use super::node::folds::{Reached, run};

@@ -1,7 +1,7 @@
 //! The content of the example datagrams in docs/wire.md, one datagram for each kind of section. The values are easy to
 //! recognize in hex.
 
-use bruit::wire::{
+use bruit::internals::wire::{
     BUCKETS, Claim, Cookie, Digest, Held, Hello, Kind, LogDigest, NackReason, Nature, Progress, RawStateListing,
     RumorIds, STATE_BUCKETS, SeedStatus, State, StateHead, StatePoint, StateWant,
 };
@@ -66,7 +66,7 @@ pub fn records(kind: Kind) -> Vec<Record> {
         Kind::Whois => vec![Record::Whois { counter: 0x0000_0102 }],
         Kind::Sums => vec![Record::Sums(sums())],
         Kind::Listing => {
-            let bucket = bruit::wire::bucket_of(carla.id()) as u64;
+            let bucket = bruit::internals::wire::bucket_of(carla.id()) as u64;
             let first = bucket << 57;
             vec![Record::Listing {
                 first: NodeId::from_u64(first),
@@ -91,8 +91,8 @@ pub fn records(kind: Kind) -> Vec<Record> {
         }],
         Kind::StateSums => vec![Record::StateSums { salt: 0x7071_7273, marks: marks() }],
         Kind::StateListing => {
-            let bucket = bruit::wire::state_bucket_of(carla.id());
-            let (first, last) = bruit::wire::state_bucket_range(bucket);
+            let bucket = bruit::internals::wire::state_bucket_of(carla.id());
+            let (first, last) = bruit::internals::wire::state_bucket_range(bucket);
             let mut head = RawStateListing::new(first, last, 0x7071_7273, Mode::PushPull, false);
             head.add(bucket);
             let log = |generation, known| LogDigest::of(carla.id(), generation, known, head.salt());
@@ -126,7 +126,7 @@ pub fn records(kind: Kind) -> Vec<Record> {
                 rumors: 0x2020_2121_2222_2323,
                 state: 0x3030_3131_3232_3333,
             };
-            vec![Record::Surveyed { nonce: nonce + 5, progress, readiness: bruit::wire::ReadyStatus::Ready }]
+            vec![Record::Surveyed { nonce: nonce + 5, progress, readiness: bruit::internals::wire::ReadyStatus::Ready }]
         }
     }
 }
@@ -168,7 +168,7 @@ pub fn profile(actor: &Actor) -> Member {
         claim: claim(actor, State::Alive, Incarnation::new(3, 0), 0),
         boot: actor.boot,
         addr: actor.addr,
-        protocol: bruit::wire::PROTOCOL,
+        protocol: bruit::internals::wire::PROTOCOL,
         name: actor.name.into(),
         zone: "z1".into(),
         tags: b"\x04role\x02db".into(),

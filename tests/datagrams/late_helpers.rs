@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit::wire::{Binding, Datagram, MIN_MAX_DATAGRAM};
+use bruit::internals::wire::{Binding, Datagram, MIN_MAX_DATAGRAM};
 use bruit::{ClusterKey, Config, Input, Instant, Limits, Node, Profile};
 
 use super::anna;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use bruit::wire::{BUCKETS, Binding, Claim, Datagram, MIN_MAX_DATAGRAM, bucket_of};
+use bruit::internals::wire::{BUCKETS, Binding, Claim, Datagram, MIN_MAX_DATAGRAM, bucket_of};
 use bruit::{ClusterKey, Input, Instant, Node, NodeId, Profile, Span};
 
 use super::anna;

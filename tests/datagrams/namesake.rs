@@ -1,7 +1,9 @@
 //! Tests what a node does if an earlier process with its name has left entries in the replicated state. The node must
 //! take a higher generation than that process, and must not do so for any other reason (R1, R9).
 
-use bruit::wire::{Datagram, Kind, LogDigest, MIN_MAX_DATAGRAM, RawStateListing, StateWant, state_bucket_of};
+use bruit::internals::wire::{
+    Datagram, Kind, LogDigest, MIN_MAX_DATAGRAM, RawStateListing, StateWant, state_bucket_of,
+};
 use bruit::{Mode, Node, NodeId};
 
 use super::anna::{drain, feed, from, with_one_member};

@@ -1,7 +1,7 @@
 //! Tests that a node copes with senders that no correct node is like: one that is removed while its datagram is read,
 //! and one whose packet counter is at its end.
 
-use bruit::wire::{Claim, Kind, MIN_MAX_DATAGRAM, State};
+use bruit::internals::wire::{Claim, Kind, MIN_MAX_DATAGRAM, State};
 use bruit::{Event, Incarnation, Input, Node, Profile};
 
 use super::anna::{self, NOW};

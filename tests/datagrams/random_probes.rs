@@ -1,6 +1,6 @@
 //! Tests how many random members a node probes at once. This depends on how many members are suspected.
 
-use bruit::wire::{Claim, MIN_MAX_DATAGRAM, State};
+use bruit::internals::wire::{Claim, MIN_MAX_DATAGRAM, State};
 use bruit::{BootId, Config, Input, Instant, Limits, Node, Profile, Span};
 
 use super::anna;
@@ -18,7 +18,7 @@ fn member(n: u16, zone: &str) -> (Actor, Member) {
     let name = Box::leak(format!("m{n}").into_boxed_str());
     let actor =
         Actor { name, boot: BootId::from_u64((u64::from(n) + 1) << 32 | 7), addr: ([127, 0, 0, 1], 5_000 + n).into() };
-    let profile = Member { protocol: bruit::wire::PROTOCOL, zone: zone.into(), ..golden::profile(&actor) };
+    let profile = Member { protocol: bruit::internals::wire::PROTOCOL, zone: zone.into(), ..golden::profile(&actor) };
     (actor, profile)
 }
 

@@ -1,10 +1,11 @@
 //! Tests how one node handles rumors that arrive in the wrong order, several times, or in too large numbers. The other
 //! members do not run: the tests write their datagrams.
 
-use bruit::wire::{Binding, Claim, Datagram, Digest, Header, RumorIds, State};
+use bruit::internals::Rng;
+use bruit::internals::wire::{Binding, Claim, Datagram, Digest, Header, RumorIds, State};
 use bruit::{
     BootId, Class, ClusterKey, Config, Event, Incarnation, Input, Instant, Limits, Node, Order, Profile, Publication,
-    Rng, RumorId, Span, Topic,
+    RumorId, Span, Topic,
 };
 
 use super::anna::node_with;
@@ -169,7 +170,7 @@ fn profile(actor: Actor) -> Member {
         },
         boot: actor.boot,
         addr: actor.addr,
-        protocol: bruit::wire::PROTOCOL,
+        protocol: bruit::internals::wire::PROTOCOL,
         name: actor.name.into(),
         zone: String::new(),
         tags: vec![],

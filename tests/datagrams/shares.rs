@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use bruit::wire::{Binding, Claim, Datagram, MIN_MAX_DATAGRAM, State};
+use bruit::internals::wire::{Binding, Claim, Datagram, MIN_MAX_DATAGRAM, State};
 use bruit::{BootId, ClusterKey, Incarnation, Input, Instant, Node, NodeId, Profile};
 
 use super::anna::founder_with;
@@ -32,7 +32,7 @@ fn member(number: u16, state: State) -> Member {
         claim,
         boot: boot_at(addr),
         addr,
-        protocol: bruit::wire::PROTOCOL,
+        protocol: bruit::internals::wire::PROTOCOL,
         name,
         zone: String::new(),
         tags: Vec::new(),

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::OnceLock;
 
-use bruit::wire::{Binding, Header, Kind, MIN_MAX_DATAGRAM};
+use bruit::internals::wire::{Binding, Header, Kind, MIN_MAX_DATAGRAM};
 use bruit::{ClusterKey, Incarnation};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 

@@ -3,7 +3,7 @@
 
 use arbitrary::Unstructured;
 use bruit::DropReason;
-use bruit::wire::{
+use bruit::internals::wire::{
     FLAG_BOUND, Kind, MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, StateHead,
     StatePoint,
 };

@@ -4,7 +4,8 @@
 //! or are paused, and one may leave or crash. First all links work, then only those of the graph. At last a partition
 //! strikes in the middle of a change, and both sides go on changing their voters.
 
-use bruit::{NodeId, Phase, Rng, Span, Voters};
+use bruit::internals::Rng;
+use bruit::{NodeId, Phase, Span, Voters};
 use bruit_sim::{Bounds, Death, Fate, HostId, Spec};
 
 use super::checker::{Answers, Checker, Cluster};

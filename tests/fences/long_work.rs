@@ -12,9 +12,9 @@ mod puppets;
 
 use std::ops::Range;
 
-use bruit::extensions::seating::{Seat, Seating, SeatingSection, VoterId};
-use bruit::extensions::vote::RawVote;
-use bruit::extensions::vote_request::RawVoteRequest;
+use bruit::internals::extensions::seating::{Seat, Seating, SeatingSection, VoterId};
+use bruit::internals::extensions::vote::RawVote;
+use bruit::internals::extensions::vote_request::RawVoteRequest;
 use bruit::wire::State;
 use bruit::{Config, Incarnation, Instant, Limits, Node, NodeId, Params, Span, Stamp, Voters};
 use network::{Network, Reads};

@@ -18,7 +18,8 @@ mod resizing;
 
 use std::sync::Arc;
 
-use bruit::{Config, Params, Phase, Profile, Rng, Span, Voters};
+use bruit::internals::Rng;
+use bruit::{Config, Params, Phase, Profile, Span, Voters};
 use bruit_sim::{Bounds, Fate, HostId, Spec};
 
 use crate::common::params::{params_with, small_limits};

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bruit::folder::{FILES, FolderError};
+use bruit::internals::Inability;
 use bruit::net::{Builder, Handle, Loops, Shutdown, StartError};
-use bruit::{Class, Config, Inability, Limits, Notice, RestoreError, Write};
+use bruit::{Class, Config, Limits, Notice, RestoreError, Write};
 
 use crate::common::params::params_with;
 use crate::common::real::{local_builder, ready};

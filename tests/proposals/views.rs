@@ -3,8 +3,9 @@
 
 use core::time::Duration;
 
+use bruit::internals::Rng;
 use bruit::wire::State;
-use bruit::{ConsensusGroup, Incarnation, Instant, NodeId, Rng, Span, Standing};
+use bruit::{ConsensusGroup, Incarnation, Instant, NodeId, Span, Standing};
 use bruit::{Proposal, ProposalOutcome, ProposalRules, Proposals};
 
 use crate::common::allocations::counted;

@@ -2,7 +2,7 @@
 
 use core::net::{Ipv6Addr, SocketAddr};
 
-use bruit::wire::Section;
+use bruit::internals::wire::Section;
 use bruit::{Event, Profile, Span};
 use bruit_sim::{Death, Fate, HostId, Spec, World};
 

@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bruit::wire::{Section, State};
-use bruit::{DropReason, Incarnation, Instant, Name, NodeId, Notice, PLAUSIBLE_LIVES, Profile, Span};
+use bruit::internals::PLAUSIBLE_LIVES;
+use bruit::internals::wire::{Section, State};
+use bruit::{DropReason, Incarnation, Instant, Name, NodeId, Notice, Profile, Span};
 use bruit_sim::{Build, Death, Fate, HostId, Spec, World};
 
 use crate::common::clusters::{cluster, join_one, joined, name, run_until_all_see, settled, start_all};

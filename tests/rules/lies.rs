@@ -3,8 +3,11 @@
 
 use std::net::SocketAddr;
 
-use bruit::wire::{Draft, Hello, Kind, Nature, Profile as WireProfile, RawHello, State, StateEntry, StateHead};
-use bruit::{Class, Incarnation, Instant, Name, Notice, PLAUSIBLE_LIVES, Profile, Span, Write};
+use bruit::internals::PLAUSIBLE_LIVES;
+use bruit::internals::wire::{
+    Draft, Hello, Kind, Nature, Profile as WireProfile, RawHello, State, StateEntry, StateHead,
+};
+use bruit::{Class, Incarnation, Instant, Name, Notice, Profile, Span, Write};
 use bruit_sim::{HostId, World};
 use zerocopy::IntoBytes;
 
@@ -115,7 +118,7 @@ fn invented_profiles_are_replaced() {
             claim,
             boot,
             addr: elsewhere,
-            protocol: bruit::wire::PROTOCOL,
+            protocol: bruit::internals::wire::PROTOCOL,
             name: &name,
             zone: "lie",
             tags,
@@ -135,7 +138,7 @@ fn invented_profiles_are_replaced() {
 
 #[test]
 fn a_joiner_with_another_protocol_version_is_refused_with_a_notice() {
-    for version in [0, bruit::wire::PROTOCOL + 1] {
+    for version in [0, bruit::internals::wire::PROTOCOL + 1] {
         let (mut world, hosts) = joined(5, 2, &params(Profile::Lan, 8));
         let hello = Hello { nonce: 1, incarnation: Incarnation::default(), uptime_ms: 0, joined: false };
         let mut raw = RawHello::new(&hello);
@@ -151,11 +154,11 @@ fn a_joiner_with_another_protocol_version_is_refused_with_a_notice() {
 
 #[test]
 fn a_node_with_another_protocol_version_is_refused_with_a_notice() {
-    for version in [1, 4, bruit::wire::PROTOCOL + 1] {
+    for version in [1, 4, bruit::internals::wire::PROTOCOL + 1] {
         let (mut world, hosts) = joined(5, 2, &params(Profile::Lan, 8));
         let (at, boot): (SocketAddr, _) = (([10, 99, 99, 99], 77).into(), boot(&world, hosts[0]));
         let alive = claim(&world, hosts[0], Incarnation::new(1, 0), State::Alive, hosts[0]);
-        let claim = bruit::wire::Claim { subject: bruit::NodeId::from_name("other"), ..alive };
+        let claim = bruit::internals::wire::Claim { subject: bruit::NodeId::from_name("other"), ..alive };
         let profile = WireProfile { claim, boot, addr: at, protocol: version, name: "other", zone: "", tags: &[] };
         forge(&mut world, hosts[0], hosts[1], |writer| profile.write(writer));
         world.run_for(Span::secs(1));

@@ -1,8 +1,9 @@
 //! Tests the owners of keys and the table of shards.
 
+use bruit::internals::Rng;
 use bruit::owners::{Among, Candidate, Owner, Shards, choose};
 use bruit::wire::State;
-use bruit::{Class, NodeId, Profile, Rng, Span, Write};
+use bruit::{Class, NodeId, Profile, Span, Write};
 use bruit_sim::{Death, HostId, Spec, World};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -1,7 +1,7 @@
 //! Tests when a node begins its probe rounds. A node that is told to align them (`Node::align_probes`) begins them at
 //! multiples of a given time. Each round shows in the ping that it sends to the only other member.
 
-use bruit::wire::{Datagram, Section, Sections};
+use bruit::internals::wire::{Datagram, Section, Sections};
 use bruit::{Instant, Node, Phase, Profile, Span};
 
 use crate::common::pair::Pair;

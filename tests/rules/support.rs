@@ -1,6 +1,8 @@
 //! Functions that several tests use: they count events on all nodes, and forge datagrams.
 
-use bruit::wire::{Binding, Claim, Header, Kind, MIN_MAX_DATAGRAM, Profile as WireProfile, RawClaim, State, Writer};
+use bruit::internals::wire::{
+    Binding, Claim, Header, Kind, MIN_MAX_DATAGRAM, Profile as WireProfile, RawClaim, State, Writer,
+};
 use bruit::{BootId, ClusterKey, Counters, Event, Incarnation, NodeId, Profile, Span};
 use bruit_sim::{Build, HostId, Spec, World};
 
@@ -73,7 +75,8 @@ pub fn send_claims(world: &mut World, from: HostId, to: HostId, claims: &[Claim]
 pub fn send_profile(world: &mut World, from: HostId, to: HostId, claim: Claim) {
     let subject = world.hosts().find(|host| world.id(*host) == claim.subject).expect("a host of the subject");
     let (addr, boot, name) = (world.addr(subject), boot(world, subject), world.name(subject).to_owned());
-    let profile = WireProfile { claim, boot, addr, protocol: bruit::wire::PROTOCOL, name: &name, zone: "", tags: &[] };
+    let profile =
+        WireProfile { claim, boot, addr, protocol: bruit::internals::wire::PROTOCOL, name: &name, zone: "", tags: &[] };
     forge(world, from, to, |writer| profile.write(writer));
 }
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use bruit::extensions::ExtensionKind;
-use bruit::wire::Section;
+use bruit::internals::extensions::ExtensionKind;
+use bruit::internals::wire::Section;
 use bruit::{Class, Config, Limits, Order, RumorStart, Span};
 use bruit_sim::{Death, Fate, HostId, Passing, Spec};
 

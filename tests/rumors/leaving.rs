@@ -1,7 +1,7 @@
 //! Tests that the rumors of a node that leaves in good order reach the others, and that it accounts for those that
 //! it misses.
 
-use bruit::wire::Section;
+use bruit::internals::wire::Section;
 use bruit::{Class, Config, Event, Handover, Limits, Node, Order, Span};
 use bruit_sim::{Fate, HostId, Link};
 

@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::{Class, Config, Event, Instant, Limits, Order, Phase, Publication, Rng, RumorId, Span, Topic};
+use bruit::internals::Rng;
+use bruit::{Class, Config, Event, Instant, Limits, Order, Phase, Publication, RumorId, Span, Topic};
 use bruit_sim::{Bounds, Death, HostId, Observer, World};
 
 use crate::common::clusters::{numbered, short_link};

@@ -1,6 +1,6 @@
 //! Tests that long work on a full store of rumors is done in steps, and is finished.
 
-use bruit::wire::Section;
+use bruit::internals::wire::Section;
 use bruit::{Class, Config, Limits, Order, Span};
 use bruit_sim::{Death, Fate, HostId};
 

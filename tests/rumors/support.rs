@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit::wire::Section;
+use bruit::internals::wire::Section;
 use bruit::{Class, Config, Event, Instant, Limits, Order, Publication, RumorId, Topic};
 use bruit_sim::{Bounds, HostId, Observer, Passing, World};
 

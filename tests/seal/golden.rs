@@ -1,7 +1,7 @@
 //! Checks that the sealed datagrams in docs/wire.md are what this build writes and reads.
 
+use bruit::internals::wire::{Datagram, MIN_MAX_DATAGRAM, Sections, Writer};
 use bruit::seal::Key;
-use bruit::wire::{Datagram, MIN_MAX_DATAGRAM, Sections, Writer};
 
 use crate::common::cast::CAST;
 use crate::common::envelope::Envelope;

@@ -3,8 +3,8 @@
 use core::net::SocketAddr;
 use std::sync::Arc;
 
+use bruit::internals::wire::Datagram;
 use bruit::seal::SealDrop;
-use bruit::wire::Datagram;
 use bruit::{Event, Instant, Node, Phase, Span};
 use bruit_sim::{Death, Fate, HostId, Spec, World};
 

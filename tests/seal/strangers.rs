@@ -1,7 +1,7 @@
 //! Two sealed nodes, and somebody on the network who does not have their key.
 
+use bruit::internals::wire::{Datagram, MIN_MAX_DATAGRAM};
 use bruit::seal::SealDrop;
-use bruit::wire::{Datagram, MIN_MAX_DATAGRAM};
 use bruit::{Class, Input, Instant, Node, Order, Phase, Publication, Span, Topic, Write};
 
 use super::{params, sealing};

@@ -8,10 +8,9 @@
 
 use std::net::SocketAddr;
 
+use bruit::internals::Rng;
 use bruit::wire::{MIN_MAX_DATAGRAM, State};
-use bruit::{
-    BootId, Config, Counters, DropReason, Input, Instant, Limits, Node, NodeId, Params, Phase, Profile, Rng, Span,
-};
+use bruit::{BootId, Config, Counters, DropReason, Input, Instant, Limits, Node, NodeId, Params, Phase, Profile, Span};
 
 use crate::common::params::{identity, params_with, smallest_limits};
 

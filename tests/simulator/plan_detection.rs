@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bruit::wire::{Kind, OVERHEAD_INTRO, RawHello, SECTION_HEADER, State};
+use bruit::internals::wire::{Kind, OVERHEAD_INTRO, RawHello, SECTION_HEADER, State};
 use bruit::{Config, Counters, Limits, Profile, Span};
 use bruit_sim::experiment::Base;
 use bruit_sim::plan::cost::{self, Rates};

@@ -1,7 +1,8 @@
 //! Tests that changes are appended to the last snapshot, and what a crash or damage leaves of them.
 
 use bruit::folder::{FILES, Folder};
-use bruit::{Instant, Limits, MergeRule, Node, Notice, Rng, SharedOp, Span, Write};
+use bruit::internals::Rng;
+use bruit::{Instant, Limits, MergeRule, Node, Notice, SharedOp, Span, Write};
 
 use super::support::{Files, Net, START, Setup, WALL_MS, attribute, durable, shared, value};
 use super::writing::{change, content};

@@ -1,7 +1,8 @@
 //! Tests what a snapshot keeps, and which snapshots a node refuses.
 
+use bruit::internals::Rng;
 use bruit::seal::{Key, Keyring, Sealing};
-use bruit::{ClusterKey, Limits, MergeRule, RestoreError, Rng, SharedOp, Span, Write};
+use bruit::{ClusterKey, Limits, MergeRule, RestoreError, SharedOp, Span, Write};
 
 use super::support::{START, Setup, WALL_MS, attribute, durable, shared, snapshot, value};
 

@@ -1,7 +1,8 @@
 //! Tests the choice between the two files of a folder.
 
 use bruit::folder::{FILES, Folder, FolderError};
-use bruit::{Node, Notice, RestoreError, Rng, Write};
+use bruit::internals::Rng;
+use bruit::{Node, Notice, RestoreError, Write};
 
 use super::support::{Files, START, Setup, WALL_MS, attribute, durable};
 

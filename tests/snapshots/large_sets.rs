@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use bruit::{Class, Limits, MergeRule, Node, Rng, SharedOp, SharedValue, Span, Stamp, Write};
+use bruit::internals::Rng;
+use bruit::{Class, Limits, MergeRule, Node, SharedOp, SharedValue, Span, Stamp, Write};
 
 use super::support::{Net, Setup, WALL_MS, durable, shared};
 

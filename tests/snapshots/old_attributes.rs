@@ -1,6 +1,6 @@
 //! Tests that the durable attributes of format 1 are converted alike by folders that lag each other.
 
-use bruit::wire::{Draft, Nature};
+use bruit::internals::wire::{Draft, Nature};
 use bruit::{Class, KEY_MAX, Limits, NodeId, Span};
 
 use super::support::{Net, Running, START, Setup, WALL_MS, attribute, durable, snapshot};

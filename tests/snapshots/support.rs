@@ -5,9 +5,10 @@ use std::io;
 use std::net::SocketAddr;
 
 use bruit::folder::{Disk, Folder, FolderError};
+use bruit::internals::Rng;
 use bruit::{
-    BootId, Class, Config, Identity, Instant, Limits, MergeRule, Node, NodeId, Notice, Params, Rng, SharedOp,
-    SharedValue, SharedWrite, Span, Write,
+    BootId, Class, Config, Identity, Instant, Limits, MergeRule, Node, NodeId, Notice, Params, SharedOp, SharedValue,
+    SharedWrite, Span, Write,
 };
 
 use crate::common::params::params_with;

@@ -1,6 +1,7 @@
 //! Tests surveys that count only the members that have a write on disk.
 
-use bruit::{Class, Inability, MergeRule, Node, NodeId, SharedOp, Span, Write};
+use bruit::internals::Inability;
+use bruit::{Class, MergeRule, Node, NodeId, SharedOp, Span, Write};
 
 use super::support::{Net, Setup, attribute, durable, shared, value};
 

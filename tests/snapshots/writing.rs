@@ -1,6 +1,7 @@
 //! Tests when snapshots are due, and that they equal the store although it changes while they are handed out.
 
-use bruit::{Instant, Limits, MergeRule, Node, Notice, Rng, SharedOp, Span, Write};
+use bruit::internals::Rng;
+use bruit::{Instant, Limits, MergeRule, Node, Notice, SharedOp, Span, Write};
 
 use super::support::{Net, START, Setup, WALL_MS, attribute, durable, shared, value};
 

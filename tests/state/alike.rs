@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use bruit::wire::LogDigest;
+use bruit::internals::wire::LogDigest;
 use bruit::{Config, NodeId, Span};
 use bruit_sim::HostId;
 

@@ -1,8 +1,8 @@
 //! Tests that a changed bit in memory stops the node, and reaches no other one (R20 in `docs/development.md`). Two nodes run without a network
 //! between them, and one bit is flipped at a time.
 
-use bruit::extensions::state_fetch::{StateFetch, StateRange};
-use bruit::wire::{Binding, Datagram, Header, MIN_MAX_DATAGRAM, Section, State, Writer};
+use bruit::internals::extensions::state_fetch::{StateFetch, StateRange};
+use bruit::internals::wire::{Binding, Datagram, Header, MIN_MAX_DATAGRAM, Section, State, Writer};
 use bruit::{Class, Config, Input, Instant, Limits, Node, NodeId, Notice, Phase, Span, Write};
 
 use crate::common::pair::{Pair, addr};

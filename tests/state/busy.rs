@@ -1,7 +1,7 @@
 //! Tests that members repair their keys and their member tables while these keep changing. Several members lack the same
 //! data, so each of them often hears a fingerprint that equals its own.
 
-use bruit::wire::Section;
+use bruit::internals::wire::Section;
 use bruit::{Config, Profile, Span};
 use bruit_sim::{Bounds, Fate, HostId};
 

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use bruit::{Class, Config, MergeRule, Phase, Rng, SharedOp, SharedValue, SharedWrite, Span};
+use bruit::internals::Rng;
+use bruit::{Class, Config, MergeRule, Phase, SharedOp, SharedValue, SharedWrite, Span};
 use bruit_sim::{Death, HostId};
 
 use super::support::{Cluster, converged, replicas};

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bruit::Span;
-use bruit::wire::{Kind, Section};
+use bruit::internals::wire::{Kind, Section};
 use bruit_sim::{Death, Fate, HostId, Passing};
 
 use super::folds::{add, add_and_restart, checkpoints, dropped, heal, restart, small_stores};

@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use bruit::{Class, Config, MergeRule, Rng, SharedOp, SharedValue, SharedWrite, Span};
+use bruit::internals::Rng;
+use bruit::{Class, Config, MergeRule, SharedOp, SharedValue, SharedWrite, Span};
 use bruit_sim::{HostId, Latency, Link};
 
 use super::support::{Cluster, converged, replicas};

@@ -2,7 +2,7 @@
 //! changes, pull them, or do both. The tests check what each mode sends without a request, and that nodes with
 //! different modes converge.
 
-use bruit::wire::Section;
+use bruit::internals::wire::Section;
 use bruit::{Class, Config, Limits, Mode, Profile, Span, Write};
 use bruit_histories::check::disquiet;
 use bruit_sim::{HostId, Observer, Passing, Spec, World};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit::wire::Section;
+use bruit::internals::wire::Section;
 use bruit::{Class, Config, Event, Instant, Limits, NodeId, Refusal, StateRef, Write};
 use bruit_sim::{HostId, Observer, Passing, Spec, World};
 

@@ -3,8 +3,9 @@
 
 use std::net::SocketAddr;
 
+use bruit::internals::Rng;
 use bruit::wire::Kind;
-use bruit::{BootId, Class, Config, Identity, Input, Instant, Limits, Name, Node, Rng, Sketch, Span, Write};
+use bruit::{BootId, Class, Config, Identity, Input, Instant, Limits, Name, Node, Sketch, Span, Write};
 
 use crate::common::allocations::{Tally, counted};
 use crate::common::params::{identity, params_with};

@@ -5,20 +5,21 @@
 
 use std::net::SocketAddr;
 
-use bruit::extensions::rumor_ends::{RawEndsRequest, RawRumorEnd};
-use bruit::extensions::rumor_start::RawRumorStartRequest;
-use bruit::extensions::seating::{ASKS, BINDING, Seat, Seating, SeatingSection, Seats, VoterId};
-use bruit::extensions::survey_of_logs::{RawLogsSurveyed, Status, SurveyOfLogs};
-use bruit::extensions::vote::RawVote;
-use bruit::extensions::vote_request::RawVoteRequest;
-use bruit::wire::{
+use bruit::internals::Rng;
+use bruit::internals::extensions::rumor_ends::{RawEndsRequest, RawRumorEnd};
+use bruit::internals::extensions::rumor_start::RawRumorStartRequest;
+use bruit::internals::extensions::seating::{ASKS, BINDING, Seat, Seating, SeatingSection, Seats, VoterId};
+use bruit::internals::extensions::survey_of_logs::{RawLogsSurveyed, Status, SurveyOfLogs};
+use bruit::internals::extensions::vote::RawVote;
+use bruit::internals::extensions::vote_request::RawVoteRequest;
+use bruit::internals::wire::{
     Binding, Claim, Cookie, Digest, Draft, Header, Held, Hello, Kind, LogDigest, MAX_MAX_DATAGRAM, NackReason, Nature,
     Profile, Progress, RawAck, RawAverages, RawClaim, RawCookie, RawDigest, RawFlow, RawHello, RawLeave, RawListing,
     RawNack, RawPage, RawPageRequest, RawPing, RawPingRequest, RawRumorIds, RawRumorPage, RawRumorSync,
     RawStateListing, RawStateSpan, RawStateSums, RawStateWalk, RawStateWant, RawSums, RawSurvey, RawSurveyed, RawWant,
     RawWhois, Rumor, RumorIds, STATE_BUCKETS, SeedStatus, State, StateEntry, StateHead, StatePoint, StateWant, Writer,
 };
-use bruit::{BootId, Class, ClusterKey, Incarnation, Instant, Mode, NodeId, Rng, RumorId, Span, Topic};
+use bruit::{BootId, Class, ClusterKey, Incarnation, Instant, Mode, NodeId, RumorId, Span, Topic};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The maximum length of a forged datagram in bytes.
@@ -152,7 +153,7 @@ pub fn forge(dice: &mut Rng, from: &Party, to: &Party, parties: &[Party], buf: &
         let _ = SurveyOfLogs::write(&mut writer, dice.next_u32(), dice.below(2) == 0, &[log; 2])
             && answer.write(&mut writer);
     }
-    let sections_at = if intro { bruit::wire::OVERHEAD_INTRO } else { bruit::wire::OVERHEAD } - 8;
+    let sections_at = if intro { bruit::internals::wire::OVERHEAD_INTRO } else { bruit::internals::wire::OVERHEAD } - 8;
     let len = writer.finish(&binding);
     (damage, damaged(dice, damage, &binding, buf, len, sections_at))
 }
@@ -267,7 +268,7 @@ fn section(dice: &mut Rng, kind: Kind, from: &Party, parties: &[Party], writer: 
             writer.push(kind, &sums)
         }
         Kind::Sums => {
-            let mut sums = RawSums { sums: [0.into(); bruit::wire::BUCKETS] };
+            let mut sums = RawSums { sums: [0.into(); bruit::internals::wire::BUCKETS] };
             sums.sums[dice.below(128) as usize] = dice.next_u64().into();
             writer.push(kind, &sums)
         }
@@ -307,7 +308,7 @@ fn section(dice: &mut Rng, kind: Kind, from: &Party, parties: &[Party], writer: 
             );
             let mut logs: Vec<LogHeld> = (0..dice.below(12)).map(|_| log(dice, parties)).collect();
             logs.sort_by_key(|log| log.owner);
-            logs.iter().for_each(|log| head.add(bruit::wire::state_bucket_of(log.owner)));
+            logs.iter().for_each(|log| head.add(bruit::internals::wire::state_bucket_of(log.owner)));
             let digest = |log: &LogHeld, sum| LogDigest::of(log.owner, log.life, (log.complete, sum), head.salt());
             let digests: Vec<LogDigest> = logs.iter().map(|log| digest(log, dice.next_u64())).collect();
             head.write(&digests, writer)
@@ -342,7 +343,8 @@ fn section(dice: &mut Rng, kind: Kind, from: &Party, parties: &[Party], writer: 
                 Progress { complete: u64::from(dice.below(40)), state: dice.next_u64(), ..Progress::default() };
             writer.push(
                 kind,
-                &RawSurveyed::new(nonce, &progress).with_readiness(pick(dice, bruit::wire::ReadyStatus::ALL)),
+                &RawSurveyed::new(nonce, &progress)
+                    .with_readiness(pick(dice, bruit::internals::wire::ReadyStatus::ALL)),
             )
         }
         Kind::StateSpan => {
@@ -368,7 +370,7 @@ fn profile(dice: &mut Rng, from: &Party, parties: &[Party], writer: &mut Writer<
         claim,
         boot,
         addr: if dice.below(10) == 0 { party(dice, parties).addr } else { subject.addr },
-        protocol: bruit::wire::PROTOCOL,
+        protocol: bruit::internals::wire::PROTOCOL,
         name: &subject.name,
         zone: if dice.below(10) == 0 { LONG } else { "z" },
         tags,

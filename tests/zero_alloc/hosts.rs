@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use bruit::extensions::ExtensionKind;
-use bruit::wire::{Datagram, Kind, OVERHEAD, OVERHEAD_INTRO, Sections};
+use bruit::internals::Rng;
+use bruit::internals::extensions::ExtensionKind;
+use bruit::internals::wire::{Datagram, Kind, OVERHEAD, OVERHEAD_INTRO, Sections};
 use bruit::{
     BootId, Config, DropReason, Event, FastSuspicion, Identity, Incarnation, Input, Instant, Limits, Mode, Name, Node,
-    NodeId, Order, Params, Phase, Profile, Refusal, Rng, Span, Voters,
+    NodeId, Order, Params, Phase, Profile, Refusal, Span, Voters,
 };
 
 use super::forge::{LABEL, Party};

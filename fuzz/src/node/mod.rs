@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use bruit::extensions::rumor_ends::{RawEndsRequest, RawRumorEnd};
-use bruit::extensions::rumor_start::RawRumorStartRequest;
-use bruit::seal::{Key, Keyring, SealDrops, Sealing};
-use bruit::wire::{
+use bruit::internals::extensions::rumor_ends::{RawEndsRequest, RawRumorEnd};
+use bruit::internals::extensions::rumor_start::RawRumorStartRequest;
+use bruit::internals::wire::{
     Binding, Claim, Cookie, Datagram, Kind, MAX_MAX_DATAGRAM, NackReason, Progress, RumorIds, Sections, SeedStatus,
     State, StatePoint, StateWant, Writer,
 };
+use bruit::seal::{Key, Keyring, SealDrops, Sealing};
 use bruit::{
     BootId, Class, ClusterKey, Config, Counters, Event, FastSuspicion, Identity, Incarnation, Input, Instant, Limits,
     Name, Node, NodeId, Order, Params, Phase, Profile, Publication, RumorId, Span, Topic, Write,
@@ -221,8 +221,15 @@ impl Stage {
             let claim =
                 Claim { subject, incarnation: Incarnation::FIRST, state: State::Alive, accuser: 0, boot: boot.short() };
             let (name, zone) = (actor.name.to_owned(), "z".to_owned());
-            let member =
-                Member { claim, boot, addr: actor.addr, protocol: bruit::wire::PROTOCOL, name, zone, tags: Vec::new() };
+            let member = Member {
+                claim,
+                boot,
+                addr: actor.addr,
+                protocol: bruit::internals::wire::PROTOCOL,
+                name,
+                zone,
+                tags: Vec::new(),
+            };
             let envelope = self.envelope(*actor, Some(CAST[0].boot), true);
             self.say(&envelope, &[Record::Profile(member)]);
         }
@@ -517,7 +524,11 @@ impl Stage {
             }
             Record::Survey { nonce, .. } => {
                 let progress = Progress { complete: u.int_in_range(0..=9)?, ..Progress::default() };
-                answers.push(Record::Surveyed { nonce: *nonce, progress, readiness: bruit::wire::ReadyStatus::Ready });
+                answers.push(Record::Surveyed {
+                    nonce: *nonce,
+                    progress,
+                    readiness: bruit::internals::wire::ReadyStatus::Ready,
+                });
             }
             Record::StateWalk { nonce, from, .. } => {
                 let to = if u.arbitrary()? { StatePoint::END } else { StatePoint { after: from.after + 1, ..*from } };

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use bruit::extensions::ExtensionKind;
+use bruit::internals::extensions::ExtensionKind;
+use bruit::internals::wire::{MIN_MAX_DATAGRAM, Sections, Writer};
 use bruit::seal::{Key, Keyring, Sealing};
-use bruit::wire::{MIN_MAX_DATAGRAM, Sections, Writer};
 use bruit::{
     Config, Identity, Instant, Limits, Name, Node, Params, Profile, QUESTION_PAYLOAD_MAX, Question, QuestionEvent,
     QuestionId, QuestionLimits, Span, Topic,
@@ -185,7 +185,7 @@ impl Program {
 /// Returns the node's number and its peer's, if a datagram of the node is about a question.
 fn numbers(datagram: &[u8]) -> Option<[u64; 2]> {
     let sections = Sections::check(seal_bytes::sections(datagram)).expect("the node writes valid sections");
-    bruit::extensions::check(sections).expect("and valid values");
+    bruit::internals::extensions::check(sections).expect("and valid values");
     let section = sections.extensions().next()?;
     let word = |at: usize| section.body[at..].first_chunk().copied().map(u64::from_le_bytes);
     match ExtensionKind::from_code(section.code)? {

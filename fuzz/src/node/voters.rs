@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use bruit::extensions::seating::{Lineage, Seat, Seating, SeatingSection, Seats, VoterId};
-use bruit::extensions::vote::RawVote;
-use bruit::extensions::vote_request::RawVoteRequest;
-use bruit::wire::{self, Claim, MIN_MAX_DATAGRAM, State, Writer};
+use bruit::internals::extensions::seating::{Lineage, Seat, Seating, SeatingSection, Seats, VoterId};
+use bruit::internals::extensions::vote::RawVote;
+use bruit::internals::extensions::vote_request::RawVoteRequest;
+use bruit::internals::wire::{self, Claim, MIN_MAX_DATAGRAM, State, Writer};
 use bruit::{Config, Identity, Incarnation, Input, Instant, Limits, Name, Node, Params, Profile, Span, Voters};
 
 use super::{DRAIN_MAX, STEPS_MAX};

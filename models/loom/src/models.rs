@@ -14,7 +14,7 @@ use crate::net::lock_free::payloads::Payloads;
 use crate::net::lock_free::queue::Queue;
 use crate::net::lock_free::ring::{Cursor, Ring};
 use crate::net::lock_free::{atomic, seqlock};
-use crate::net::wakeups::doorbell::{Doorbell, Source, sleep_until, Latch};
+use crate::net::wakeups::doorbell::{Doorbell, Latch, Source, sleep_until};
 use crate::net::wakeups::loop_waker::{LoopWaker, WakeFlag, WakeHandle};
 use crate::net::wakeups::mailbox::{Mailbox, NoItem, from_loop, sleep_for_item};
 use crate::net::{Handle, deliveries};

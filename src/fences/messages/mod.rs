@@ -1,4 +1,4 @@
-//! The [extensions](crate::extensions) with votes and seats.
+//! The [extensions](crate::internals::extensions) with votes and seats.
 
 pub mod seating;
 pub mod vote;

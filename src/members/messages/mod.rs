@@ -1,5 +1,5 @@
 //! Resolves the senders and receivers of membership messages, and writes their content. The layouts are in
-//! `src/wire/sections`, except for the [extensions](crate::extensions) here.
+//! `src/wire/sections`, except for the [extensions](crate::internals::extensions) here.
 
 pub(crate) mod departures;
 pub mod keys_kept;

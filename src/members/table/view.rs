@@ -68,7 +68,7 @@ pub struct MemberView<'a> {
     /// The last known incarnation of the member.
     pub incarnation: Incarnation,
     /// The state of the member, as far as this node knows. Members of an unreachable zone are [`State::Dead`] until the
-    /// zone answers again. [`Node::is_unreachable`](crate::Node::is_unreachable) tells them from other dead members.
+    /// zone answers again.
     pub state: State,
     /// The address at which the member listens.
     pub addr: SocketAddr,

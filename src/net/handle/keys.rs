@@ -47,7 +47,7 @@ impl Handle {
 
     /// Like [`Handle::write_shared`], but the value may expire, as with
     /// [`Node::write_shared_with_ttl`](crate::Node::write_shared_with_ttl). With `is_beside`, it does not replace the
-    /// present values of the key; see [`Node::write_shared_beside`](crate::Node::write_shared_beside).
+    /// present values of the key.
     ///
     /// All later views show the write. A write without a wall time gets the present one.
     ///
@@ -87,7 +87,7 @@ impl Handle {
     /// # Errors
     /// When the event loop does not accept or answer the request.
     #[doc(hidden)]
-    pub fn folding(&self) -> Result<crate::Folding, CommandError> {
+    pub fn folding(&self) -> Result<crate::state::Folding, CommandError> {
         self.0.state.call(|turn| turn.node.folding())
     }
 

@@ -1,4 +1,4 @@
-//! One method for each [`Input`], with its specific result. [`Node::handle_input`] takes the same inputs as values.
+//! Methods for the common [`Input`]s, with their specific results. [`Node::handle_input`] takes the same inputs as values.
 
 use core::fmt;
 use core::net::SocketAddr;
@@ -21,12 +21,6 @@ impl Node {
     /// [`Node::receive`] for all datagrams that have arrived by then.
     pub fn tick(&mut self, now: Instant) {
         self.accept(now, Input::Tick);
-    }
-
-    /// Notes that the kernel has reported an ICMP port unreachable: nothing listens at an address to which this node
-    /// has sent.
-    pub fn note_unreachable(&mut self, now: Instant, to: SocketAddr) {
-        self.accept(now, Input::Unreachable { to });
     }
 
     /// Joins the cluster through these addresses. The first call starts the node, and founds a new cluster if there are
@@ -52,6 +46,7 @@ impl Node {
     ///
     /// # Errors
     /// If there is no such member, if it is up, or if this node is no member.
+    #[doc(hidden)]
     pub fn remove(&mut self, now: Instant, member: NodeId) -> Result<(), Refusal> {
         self.handle_input(now, Input::Remove(member))
     }
@@ -75,6 +70,7 @@ impl Node {
     }
 
     /// Ends the subscription to a topic, or the one to all topics with `None`.
+    #[doc(hidden)]
     pub fn unsubscribe(&mut self, now: Instant, topic: Option<Topic>) {
         self.accept(now, Input::Unsubscribe { topic });
     }
@@ -105,7 +101,7 @@ impl Node {
     }
 
     /// Asks all members whether they hold a write and all earlier writes of the same owner. Replaces the previous
-    /// survey. [`Node::coverage`] and [`Node::surveyed`] return the answers.
+    /// survey. [`Node::coverage`] counts the answers.
     ///
     /// A survey of this node's last write covers all its writes, to attributes and to shared keys. A member confirms
     /// what it has in memory. To confirm a write to a user, take [`Node::survey_kept`].
@@ -122,6 +118,7 @@ impl Node {
     ///
     /// # Errors
     /// If this node is no member.
+    #[doc(hidden)]
     pub fn survey_stored(&mut self, now: Instant, write: Stamp) -> Result<(), Refusal> {
         self.survey_disks(now, write, false)
     }
@@ -143,6 +140,7 @@ impl Node {
     }
 
     /// Ends the survey that [`Node::survey`] began: this node stops asking members whether they hold the write.
+    #[doc(hidden)]
     pub fn end_survey(&mut self, now: Instant) {
         self.accept(now, Input::EndSurvey);
     }
@@ -151,6 +149,7 @@ impl Node {
     ///
     /// # Errors
     /// If this node is no member.
+    #[doc(hidden)]
     pub fn reset_state(&mut self, now: Instant) -> Result<(), Refusal> {
         self.handle_input(now, Input::ResetState)
     }
@@ -161,6 +160,7 @@ impl Node {
     /// # Errors
     /// If this node is no member, if the name is too long, if the number is not finite, or if there are too many
     /// averages.
+    #[doc(hidden)]
     pub fn contribute(&mut self, now: Instant, name: &[u8], value: Option<f64>) -> Result<(), Refusal> {
         self.handle_input(now, Input::Contribute { name, value })
     }
@@ -170,6 +170,7 @@ impl Node {
     /// # Errors
     /// [`Refusal::KeyLength`] if no key has this length, and [`Refusal::TooManyWatches`] if the list of watches is
     /// full.
+    #[doc(hidden)]
     pub fn watch_key(&mut self, now: Instant, key: &[u8]) -> Result<(), Refusal> {
         self.set_now(now);
         if key.is_empty() || key.len() > KEY_MAX {
@@ -190,12 +191,14 @@ impl Node {
     }
 
     /// Ends the reports for one key that [`Node::watch_key`] began.
+    #[doc(hidden)]
     pub fn unwatch_key(&mut self, now: Instant, key: &[u8]) {
         self.set_now(now);
         self.states.listeners.watches.remove_key(key);
     }
 
     /// Ends the reports for a prefix that [`Node::watch_prefix`] began.
+    #[doc(hidden)]
     pub fn unwatch_prefix(&mut self, now: Instant, prefix: &[u8]) {
         self.accept(now, Input::Unwatch(prefix));
     }

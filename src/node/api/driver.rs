@@ -12,6 +12,7 @@ impl Node {
     ///
     /// While congested, the node writes only probes, their answers, votes for fences, and its announcement that it
     /// leaves. After the flag is cleared, [`Node::poll_transmit`] continues with the other messages.
+    #[doc(hidden)]
     pub const fn set_congested(&mut self, congested: bool) {
         self.cx.set_congested(&self.access, congested);
     }
@@ -24,6 +25,7 @@ impl Node {
     /// it. With a tenth of [`Config::probe_interval`](crate::Config::probe_interval), the nodes are still spread over
     /// ten moments of each interval. If the interval is not a multiple of `grid`, the rounds of a node drift over these
     /// moments.
+    #[doc(hidden)]
     pub fn align_probes(&mut self, grid: Span) {
         self.members.probe_grid = grid;
     }
@@ -52,6 +54,7 @@ impl Node {
     ///
     /// The node finds this out by itself, but sooner with this call. Anybody on the path can forge an ICMP message. So
     /// the node checks the value, and never makes datagrams shorter than 1,200 bytes because of it.
+    #[doc(hidden)]
     pub fn set_path_limit(&mut self, now: Instant, to: IpAddr, bytes: usize) {
         self.set_now(now);
         let has_ip =
@@ -65,10 +68,10 @@ impl Node {
     /// Whether the datagram that [`Node::poll_transmit`] has just written is a path MTU probe, which must not be
     /// fragmented.
     ///
-    /// A driver that cannot forbid fragmentation may ignore this. Longer datagrams are then fragmented, which works on
-    /// all paths where fragments arrive.
+    /// Other drivers ignore this. Longer datagrams are then fragmented, which works on all paths where fragments arrive.
+    #[cfg_attr(not(feature = "net"), expect(dead_code))]
     #[must_use]
-    pub const fn must_stay_whole(&self) -> bool {
+    pub(crate) const fn must_stay_whole(&self) -> bool {
         self.stays_whole
     }
 }

@@ -9,8 +9,9 @@ impl Node {
     /// Returns how many voters there are, and how many of them this node sees. `None` if its parameters declare
     /// [no voters](crate::Params::with_voters).
     ///
-    /// Once the voters have agreed on their [seats](Node::seated_voters), only those with a seat are counted. While
+    /// Once the voters have agreed on their seats, only those with a seat are counted. While
     /// there are fewer seats than declared voters, [`SeenVoters::declared`] is the number of seats.
+    #[doc(hidden)]
     #[must_use]
     pub fn seen_voters(&self) -> Option<SeenVoters> {
         let seen = self.fences.as_ref()?.seen_voters();
@@ -28,6 +29,7 @@ impl Node {
     ///
     /// A seat belongs to a node's [snapshots](Node::keep_snapshots) or, without them, to its process. Any other node of that
     /// name is a new voter, which gets the seat only from a majority.
+    #[doc(hidden)]
     #[must_use]
     pub fn seated_voters(&self) -> &[NodeId] {
         self.fences.as_deref().map_or(&[], Fences::seated)
@@ -35,11 +37,13 @@ impl Node {
 
     /// Returns this node as a voter, and its seating.
     #[cfg(feature = "sim-hooks")]
-    pub(crate) fn seats(&self) -> Option<(crate::extensions::seating::Seat, &crate::extensions::seating::Seating)> {
+    pub(crate) fn seats(
+        &self,
+    ) -> Option<(crate::node::extensions::seating::Seat, &crate::node::extensions::seating::Seating)> {
         self.fences.as_ref().map(|fences| (fences.own_seat(), fences.seating()))
     }
 
-    /// Goes on after the majority of the voters is lost: gives all [seats](Node::seated_voters) to the voters that this node
+    /// Goes on after the majority of the voters is lost: gives all seats to the voters that this node
     /// sees, and returns their number. Further voters get seats from them. Call this once, at one node.
     ///
     /// **The caller vouches that the other voters are gone for good**: they are off, and none starts again where it cannot
@@ -56,11 +60,11 @@ impl Node {
 
     /// Changes the declared number or tag of the voters, without a restart. Call this at every node, in any order.
     ///
-    /// The call changes no majority by itself: the voters first agree on new [seats](Node::seated_voters). A new voter
+    /// The call changes no majority by itself: the voters first agree on new seats. A new voter
     /// gets a seat as soon as it votes. A departed voter loses its seat once the declared number is reached without it.
     ///
     /// Once the member table has had more than 256 members, another tag takes effect after some ticks, which read their
-    /// tags. Until then, the fence is not extended, no member is released, and [`Node::seen_voters`] returns the former numbers.
+    /// tags. Until then, the fence is not extended, no member is released, and the voters are counted as before.
     ///
     /// # Errors
     /// If the node was started without voters, or if it has no room for that many members.

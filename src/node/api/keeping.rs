@@ -12,6 +12,7 @@ impl Node {
     /// A node that [keeps snapshots](Node::keep_snapshots) stores the writes at once. Otherwise, or if its disk fails or
     /// takes half a second, it sends them to one member, which confirms them. That takes one round trip. Requests that
     /// wait at the same time share that work, and do not disturb a [survey](Node::survey).
+    #[doc(hidden)]
     pub fn keep_writes(&mut self, now: Instant, within: Span) -> Option<u64> {
         self.set_now(now);
         let disk = self.snapshot_status();
@@ -30,6 +31,7 @@ impl Node {
     }
 
     /// Returns the highest number from [`Node::keep_writes`] whose writes are on this node's disk or at another member.
+    #[doc(hidden)]
     #[must_use]
     pub const fn kept_writes(&self) -> u64 {
         self.states.keeping.kept()

@@ -22,10 +22,4 @@ impl Node {
             self.members.join.send_hellos_soon(&mut self.cx);
         }
     }
-
-    /// Returns the second cluster whose label this node accepts, see [`Node::set_cluster`].
-    #[must_use]
-    pub const fn accepted_cluster(&self) -> Option<ClusterKey> {
-        self.cx.me.get().also_accepted
-    }
 }

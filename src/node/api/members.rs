@@ -9,7 +9,8 @@ use crate::types::{Instant, NodeId, Refusal};
 use crate::wire::State;
 
 impl Node {
-    /// Removes all members of a permanently lost zone, as [`Node::remove`] removes one. Returns their number, not
+    /// Removes all members of a permanently lost zone, as [`Input::Remove`](crate::Input::Remove) removes one.
+    /// Returns their number, not
     /// counting those that have left already. Takes time in proportion to the members.
     ///
     /// # Errors
@@ -38,6 +39,7 @@ impl Node {
 
     /// Returns the time of the last proof that a member is alive: an authentic datagram of its present instance, or an
     /// ack to an indirect probe. Returns `None` if there was none yet, for this node itself, and for unknown members.
+    #[doc(hidden)]
     #[must_use]
     pub fn last_heard(&self, id: NodeId) -> Option<Instant> {
         let slot = self.members.table.find(id).filter(|slot| *slot != LOCAL_SLOT)?;
@@ -52,6 +54,7 @@ impl Node {
 
     /// Returns the members that accuse a suspected member, as far as the table holds them. Returns none if the member
     /// is not suspected.
+    #[doc(hidden)]
     pub fn accusers(&self, id: NodeId) -> impl Iterator<Item = MemberView<'_>> {
         let slot = self.members.table.find(id).filter(|slot| self.members.shown_state(*slot) == State::Suspect);
         let tags = slot.map_or(&[][..], |slot| self.members.suspicion(slot).accusers());
@@ -63,13 +66,13 @@ impl Node {
     ///
     /// A program can keep a copy of the table up to date with this method. The cost depends on the number of changes,
     /// not on the size of the table. Slots are below [`Limits::members`](crate::Limits::members).
+    #[doc(hidden)]
     pub fn poll_changed(&mut self) -> Option<(u32, Option<MemberView<'_>>)> {
         self.poll_changed_record().map(|(slot, record)| (slot, record.map(|(member, _)| member)))
     }
 
     /// Like [`Node::poll_changed`], but also returns the highest packet counter of the member.
-    #[doc(hidden)]
-    pub fn poll_changed_record(&mut self) -> Option<(u32, Option<(MemberView<'_>, u64)>)> {
+    pub(crate) fn poll_changed_record(&mut self) -> Option<(u32, Option<(MemberView<'_>, u64)>)> {
         let slot = self.members.changed.pop()?;
         let member = self.members.table.at(slot);
         Some((slot.number(), member.map(|member| (self.members.view(slot), member.counter))))
@@ -90,6 +93,7 @@ impl Node {
 
     /// Returns the fingerprint of the membership. It is equal at two nodes that have the same members up, in the same
     /// incarnations. It only includes changes that are old enough to have reached all members.
+    #[doc(hidden)]
     #[must_use]
     pub const fn membership_fingerprint(&self) -> u64 {
         self.members.fingerprint.root()
@@ -97,6 +101,7 @@ impl Node {
 
     /// Returns the local health score of Lifeguard. A healthy node has 0; the maximum is
     /// [`Config::health_max`](crate::Config::health_max).
+    #[doc(hidden)]
     #[must_use]
     pub const fn health(&self) -> u32 {
         self.members.health.score()
@@ -104,6 +109,7 @@ impl Node {
 
     /// Returns the number of members that this node knows to be up, itself included. Members of an unreachable zone
     /// are not up.
+    #[doc(hidden)]
     #[must_use]
     pub fn members_up(&self) -> u32 {
         self.members.reachable_count()
@@ -117,6 +123,7 @@ impl Node {
 
     /// Whether a member is shown as dead only because its zone cannot be reached at present. Such a member may be
     /// alive.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_unreachable(&self, id: NodeId) -> bool {
         let slot = self.members.table.find(id);

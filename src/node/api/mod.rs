@@ -1,4 +1,6 @@
 //! The public methods of [`Node`](crate::Node) besides the four calls that drive it, by topic.
+//!
+//! The documented ones are what a loop of one's own needs. The hidden ones serve the tools and tests, and have no stable API.
 
 mod averaging;
 mod commands;

@@ -16,6 +16,7 @@ impl Node {
     ///
     /// Call this when the host names of the seeds resolve only to this node. The addresses to which they resolved
     /// earlier will never answer.
+    #[doc(hidden)]
     pub fn forget_silent_seeds(&mut self, now: Instant) {
         self.set_now(now);
         self.members.join.forget_silent_seeds(&mut self.cx);
@@ -26,7 +27,8 @@ impl Node {
     ///
     /// Returns `false` and changes nothing unless this node is a member: a joining node without seeds would found a
     /// cluster.
-    pub fn forget_seeds(&mut self, seeds: &[SocketAddr]) -> bool {
+    #[cfg_attr(not(feature = "net"), expect(dead_code))]
+    pub(crate) fn forget_seeds(&mut self, seeds: &[SocketAddr]) -> bool {
         let is_member = self.cx.is_member();
         if is_member {
             self.members.join.targets.retain(|target| target.kind != TargetKind::Seed || !seeds.contains(&target.addr));
@@ -88,6 +90,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ConfigError::UnusableAddress`] if no node could send to this address.
+    #[doc(hidden)]
     pub fn set_addr(&mut self, now: Instant, addr: SocketAddr) -> Result<(), ConfigError> {
         self.set_now(now);
         let addr = crate::wire::usable(addr).ok_or(ConfigError::UnusableAddress(addr))?;

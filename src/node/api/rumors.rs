@@ -7,6 +7,7 @@ use crate::types::{Instant, Phase, RumorId, Topic};
 
 impl Node {
     /// Returns the id of the last rumor that this node has published.
+    #[doc(hidden)]
     #[must_use]
     pub const fn published(&self) -> Option<RumorId> {
         self.rumors.published
@@ -36,6 +37,7 @@ impl Node {
     }
 
     /// Returns the order in which this node delivers the rumors of a topic, or `None` if it has not subscribed to it.
+    #[doc(hidden)]
     #[must_use]
     pub fn order_of(&self, topic: Topic) -> Option<Order> {
         self.rumors.subscriptions.order(topic)
@@ -44,6 +46,7 @@ impl Node {
     /// Whether every rumor published from now on will reach this node or be reported as lost. This holds once the node
     /// has joined, has learned which rumors were published before, and two gossip intervals have passed: other members
     /// know the moment of its join no more exactly.
+    #[doc(hidden)]
     #[must_use]
     pub fn hears_rumors(&self) -> bool {
         self.knows_where_rumors_begin() && self.rumors.join_is_blurred_until <= self.cx.now()
@@ -56,6 +59,7 @@ impl Node {
 
     /// Returns the fingerprint of the rumors. It is equal at two nodes that have received the same rumors. The rumors
     /// of an origin count in it once no new one has arrived for a while.
+    #[doc(hidden)]
     #[must_use]
     pub const fn rumor_root(&self) -> u64 {
         self.rumors.root()
@@ -69,6 +73,7 @@ impl Node {
 
     /// Returns a retained rumor and its payload, whether the rumor was delivered or not. A program that has missed
     /// events can read the rumors again with this method.
+    #[doc(hidden)]
     #[must_use]
     pub fn retained(&self, now: Instant, id: RumorId) -> Option<(RumorRef, &[u8])> {
         self.rumors.retained(now, id)

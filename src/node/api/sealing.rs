@@ -54,6 +54,7 @@ impl Node {
     }
 
     /// Returns the keys and the settings for encryption, or `None` if this node was created without keys.
+    #[doc(hidden)]
     #[must_use]
     pub fn sealing(&self) -> Option<&Sealing> {
         self.members.sealer.as_ref().map(|sealer| &sealer.settings)
@@ -61,6 +62,7 @@ impl Node {
 
     /// Returns how many datagrams were dropped by the checks of [sealing](crate::seal).
     /// [`Counters::dropped`](crate::Counters::dropped) has all other drops.
+    #[doc(hidden)]
     #[must_use]
     pub const fn seal_drops(&self) -> SealDrops {
         self.seal_drops
@@ -71,6 +73,7 @@ impl Node {
     /// A member that has missed a key rotation finds that the others refuse its datagrams. If its keyring has their
     /// key, it adopts that key until the next [`Node::set_sealing`], and reports
     /// [`Notice::KeyAdopted`](crate::Notice::KeyAdopted). A joining node does so only if the others remember its name.
+    #[doc(hidden)]
     #[must_use]
     pub fn adopted_key(&self) -> Option<KeyId> {
         self.members.adopted_key()
@@ -87,6 +90,7 @@ impl Node {
     ///
     /// Datagrams with an unknown key cannot be verified. So they never make a node count as locked out while most of
     /// its members are up, or if the others have left.
+    #[doc(hidden)]
     #[must_use]
     pub fn missing_key(&self) -> Option<KeyId> {
         self.members.lockout(&self.cx).map(|locked| locked.key)

@@ -11,6 +11,7 @@ impl Node {
     /// Returns the fingerprint of the replicated state. It covers the entries that are old enough to have reached every
     /// member, except for ephemeral entries of owners that are down. It is equal at two nodes that hold the same such
     /// entries, and agree on which members are up.
+    #[doc(hidden)]
     #[must_use]
     pub const fn state_root(&self) -> u64 {
         self.states.root()
@@ -18,6 +19,7 @@ impl Node {
 
     /// Returns [`Node::state_root`], computed anew from all entries. Tests use it to check the fingerprint that the
     /// node maintains.
+    #[doc(hidden)]
     #[cfg(any(test, feature = "sim-hooks"))]
     #[must_use]
     pub fn state_root_anew(&self) -> u64 {
@@ -53,6 +55,7 @@ impl Node {
     }
 
     /// Returns the value that this node has written to a key.
+    #[doc(hidden)]
     #[must_use]
     pub fn own_state(&self, now: Instant, key: &[u8]) -> Option<StateView<'_>> {
         self.state(now, self.cx.me.id, key)
@@ -80,8 +83,8 @@ impl Node {
         }
     }
 
-    /// Returns the identity of this node's last write: owner, generation and version. With these, [`Node::survey`] or
-    /// [`Node::watermark`] finds out which members hold the write.
+    /// Returns the identity of this node's last write: owner, generation and version. With these, [`Node::survey`]
+    /// finds out which members hold the write.
     ///
     /// For a shared key or a durable attribute, owner and generation identify a separate log of this process, and differ from the node's own.
     #[must_use]
@@ -91,6 +94,7 @@ impl Node {
 
     /// Returns the version up to which this node misses no write of an owner's generation. Writes that were
     /// overwritten, removed or have expired do not count as missing.
+    #[doc(hidden)]
     #[must_use]
     pub fn watermark(&self, owner: NodeId, generation: u32) -> u64 {
         self.states.reader().watermark(owner, generation)
@@ -98,6 +102,7 @@ impl Node {
 
     /// Returns the number of entries that are held (keys and tombstones), the number of their logs (one for each
     /// generation of an owner), and the number of bytes of all keys and values.
+    #[doc(hidden)]
     #[must_use]
     pub const fn state_used(&self) -> (u32, u32, usize) {
         let store = &self.states.store;
@@ -125,6 +130,7 @@ impl Node {
     ///
     /// # Errors
     /// Returns a [`Refusal`] if the write cannot be carried out now.
+    #[doc(hidden)]
     pub fn write_shared_beside(
         &mut self,
         now: Instant,
@@ -173,6 +179,7 @@ impl Node {
     /// Each process that writes shared keys leaves entries in the store. When the store runs short of room, all members
     /// agree to merge them into one entry for each key. They wait for members that have been absent for less than
     /// [`down_retention`](crate::Config::down_retention), and writes are refused if the store fills up meanwhile.
+    #[doc(hidden)]
     #[must_use]
     pub const fn folding(&self) -> Folding {
         self.states.folds.status()
@@ -180,6 +187,7 @@ impl Node {
 
     /// Returns the members that cannot write the data of the last [`Node::survey_stored`] to disk. This node may be one
     /// of them.
+    #[doc(hidden)]
     pub fn unable_to_store(&self) -> impl Iterator<Item = (NodeId, Inability)> + '_ {
         self.states.unable_to_store(&self.cx, &self.members, self.members.table.slot_numbers())
     }
@@ -204,6 +212,7 @@ impl Node {
     /// The node stores 64 distinct answers, plus one for each 16 members. Beyond that, members that hold the writes are
     /// shown with fingerprints of 0, and the rest as not having answered. This happens only in a large cluster whose
     /// data changes during the survey.
+    #[doc(hidden)]
     pub fn surveyed(&self) -> impl Iterator<Item = (NodeId, Option<Progress>)> + '_ {
         let others = self.states.survey_answers(&self.members, self.members.table.slot_numbers());
         core::iter::once((self.cx.me.id, Some(self.states.own_progress(&self.members, self.rumors.root()))))

@@ -34,12 +34,14 @@ impl Node {
 
     /// Returns the key of the cluster: the hash of the cluster's label. The key is part of every checksum, so datagrams
     /// of other clusters are rejected.
+    #[doc(hidden)]
     #[must_use]
     pub const fn cluster(&self) -> ClusterKey {
         self.cx.me.get().cluster
     }
 
     /// Returns the unread notices, the oldest first.
+    #[doc(hidden)]
     pub fn notices(&self) -> impl Iterator<Item = Notice> + '_ {
         (0..self.cx.notices.len()).filter_map(|nth| self.cx.notices.nth(nth))
     }
@@ -57,6 +59,7 @@ impl Node {
     }
 
     /// Returns the counters of input that this node has refused as excessive or implausible.
+    #[doc(hidden)]
     #[must_use]
     pub const fn refused(&self) -> Refused {
         self.cx.refused
@@ -64,6 +67,7 @@ impl Node {
 
     /// Returns the histograms of this node: the round-trip times of pings, the delays of its timers, and the ages of
     /// rumors at their arrival.
+    #[doc(hidden)]
     #[must_use]
     pub const fn histograms(&self) -> &NodeHistograms {
         &self.cx.histograms
@@ -73,6 +77,7 @@ impl Node {
     ///
     /// An age is the time spent in each node on the path, plus half a round trip for each hop. A change that arrives by
     /// anti-entropy can be older than that. Changes from before this node joined are left out.
+    #[doc(hidden)]
     #[must_use]
     pub const fn change_age(&self) -> &Histogram {
         &self.states.change_age
@@ -83,6 +88,7 @@ impl Node {
     /// Members that are down do not count, since they give way to others. For `text_bytes`, both numbers are totals for
     /// all members. If several members write at the same time, a node can
     /// hold more replicated state than its limits permit. In this case the amount in use is also returned as the limit.
+    #[doc(hidden)]
     #[must_use]
     pub fn usage(&self) -> [(&'static str, u32, u32); 18] {
         let limits = &self.cx.params.limits;

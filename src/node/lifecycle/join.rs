@@ -303,7 +303,7 @@ impl Node {
 }
 
 /// Notes the processes that may hold writes of shared keys although they are not up, and tells a joiner of the last
-/// [fold](Node::folding).
+/// fold.
 impl Node {
     /// Handles a request for pages of the member list. Records the joiner, so that the [compaction of shared
     /// keys](Node::folding) waits for it: it may be partitioned before any member hears of it, and then write.

@@ -23,8 +23,8 @@ impl Node {
     /// A node that has joined through a ready seed is usually ready as soon as it is a member. A node that has founded
     /// a cluster first gives the members of a former one time to find it: 1.25 s with the default settings, and 0.4 s if
     /// it has an empty data folder. If the state does not fit or no member supplies it, the node reports
-    /// [`Notice::StateIncomplete`], and stays unready. A node that is [locked out](Node::missing_key) is not ready.
-    /// Neither is one that [lacks room](Node::lacks_room).
+    /// [`Notice::StateIncomplete`], and stays unready. A node that is locked out is not ready.
+    /// Neither is one that lacks room.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         crate::state::join::is_ready(&self.cx, &self.members)
@@ -32,12 +32,13 @@ impl Node {
 
     /// Whether the store has had no room for another member's entry, and has not caught up since. The node is not ready
     /// then, but it can still list and unset keys, which is the cure.
+    #[doc(hidden)]
     #[must_use]
     pub fn lacks_room(&self) -> bool {
         self.cx.life.refused_at.is_some()
     }
 
-    /// Ends the [lack of room](Node::lacks_room) once a member has shown the same keys, or no other member is left.
+    /// Ends the lack of room once a member has shown the same keys, or no other member is left.
     pub(crate) fn review_refusal(&mut self) {
         let Some(refused_at) = self.cx.life.refused_at else { return };
         // A fingerprint omits young entries. Two full stores may agree, and lack the same ones.
@@ -52,6 +53,7 @@ impl Node {
     ///
     /// # Errors
     /// [`Refusal::NotJoined`] or [`Refusal::NotReady`].
+    #[doc(hidden)]
     pub fn check_ready(&self) -> Result<(), Refusal> {
         match self.cx.phase() {
             Phase::Idle | Phase::Joining => Err(Refusal::NotJoined),
@@ -72,6 +74,7 @@ impl Node {
 
     /// Notes that the system has chosen this node's port, so that no former cluster will look for it there. If the node founds
     /// a cluster, it is then ready at once. Call this before [`Node::join`].
+    #[doc(hidden)]
     pub fn note_new_address(&mut self) {
         self.life().change_source(|source| source.has_new_address = true);
     }

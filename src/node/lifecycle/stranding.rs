@@ -13,7 +13,7 @@ impl Node {
     /// failed, or run on the other side of a partition.
     ///
     /// A stranded node is ready, reads and writes as usual, but its keys may be old. It takes no part in a
-    /// [fold](Node::folding), which could drop writes of the other side, so it refuses writes once its store is full.
+    /// fold, which could drop writes of the other side, so it refuses writes once its store is full.
     /// Time does not end this state, nor does a restart from a [snapshot](Node::keep_snapshots). It ends when enough members
     /// are back or new, or with [`Node::remove_missing`].
     ///

@@ -52,7 +52,7 @@ impl Node {
     /// Tells the node that the snapshot from which it was [restored](Node::restore) is a copy or a backup. Call this before
     /// [`Node::join`]. [`folder`](crate::folder) does so by itself.
     ///
-    /// The node is then a new voter, which gets a [seat](Node::seated_voters) only from a majority. Under the stored id, it
+    /// The node is then a new voter, which gets a seat only from a majority. Under the stored id, it
     /// could break a later promise of its voter, or vote on the other side of a partition from the original.
     pub fn note_restored_copy(&mut self) {
         self.with_fences(|fences, _, _| fences.become_new_voter());

@@ -273,6 +273,7 @@ impl Node {
     }
 
     /// Makes a snapshot or an addition due as soon as possible, even if nothing has changed.
+    #[doc(hidden)]
     pub fn request_snapshot(&mut self) {
         let _ticket = self.states.request_snapshot();
     }
@@ -347,6 +348,7 @@ impl Node {
     }
 
     /// Returns statistics about the snapshots so far, or `None` if this node keeps none.
+    #[doc(hidden)]
     #[must_use]
     pub fn snapshot_status(&self) -> Option<SnapshotStatus> {
         let snapshots = self.snapshots.as_ref()?;
@@ -359,6 +361,7 @@ impl Node {
     ///
     /// # Errors
     /// If a tag is too long or contains a control character, or if there is no room for all tags.
+    #[doc(hidden)]
     pub fn set_configured_tags<'a>(
         &mut self,
         tags: impl IntoIterator<Item = (&'a str, &'a str)>,

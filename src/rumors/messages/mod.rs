@@ -1,4 +1,4 @@
-//! The [extensions](crate::extensions) about rumors. `src/wire/sections` has the other sections.
+//! The [extensions](crate::internals::extensions) about rumors. `src/wire/sections` has the other sections.
 
 pub mod loops;
 pub mod rumor_ends;

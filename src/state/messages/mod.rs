@@ -1,4 +1,4 @@
-//! The [extensions](crate::extensions) about replicated state. `src/wire/sections` has the other sections.
+//! The [extensions](crate::internals::extensions) about replicated state. `src/wire/sections` has the other sections.
 
 pub mod fold_notes;
 pub mod fold_request;

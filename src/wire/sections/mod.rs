@@ -7,18 +7,18 @@
 //! build does not know. This file has the kinds up to 30, which every build knows. Later kinds are extensions:
 //! [`Sections`] yields them as unknown, and [`Sections::extensions`] returns their bytes.
 
-pub(super) mod averages;
-pub(super) mod join;
-pub(super) mod member_repair;
-pub(super) mod probes;
-pub(super) mod rumor_repair;
-pub(super) mod rumors;
-pub(super) mod state_page;
-pub(super) mod state_repair;
-pub(super) mod state_walk;
-pub(super) mod survey;
-pub(super) mod updates;
-pub(super) mod writer;
+pub(crate) mod averages;
+pub(crate) mod join;
+pub(crate) mod member_repair;
+pub(crate) mod probes;
+pub(crate) mod rumor_repair;
+pub(crate) mod rumors;
+pub(crate) mod state_page;
+pub(crate) mod state_repair;
+pub(crate) mod state_walk;
+pub(crate) mod survey;
+pub(crate) mod updates;
+pub(crate) mod writer;
 
 use core::mem::{offset_of, size_of};
 
@@ -45,7 +45,7 @@ macro_rules! sections {
     ($($(#[$doc:meta])* $name:ident($body:ty) = $text:literal,)*) => {
         closed_enum! {
             /// The kinds of sections that every build knows. The code on the wire is the position in the list,
-            /// starting from 1. Later kinds are [extensions](crate::extensions).
+            /// starting from 1. Later kinds are [extensions](crate::internals::extensions).
             Kind { $($(#[$doc])* $name = $text,)* }
         }
 
@@ -53,7 +53,7 @@ macro_rules! sections {
         #[derive(Clone, Copy, Debug)]
         pub enum Section<'a> {
             $($(#[$doc])* $name($body),)*
-            /// A section whose code is not from 1 to 30: an [extension](crate::extensions), or a kind that this build
+            /// A section whose code is not from 1 to 30: an [extension](crate::internals::extensions), or a kind that this build
             /// does not know.
             Unknown(u8),
         }
@@ -245,7 +245,7 @@ impl<T: Copy + Fn(RawExtension<'_>) -> Result<(), DropReason>> CheckExtension fo
 
 impl<'a> Sections<'a> {
     /// Checks the structure of every section in `body` and every value in every record. Sections of kinds above 30 are
-    /// checked by [`extensions::check`](crate::extensions::check).
+    /// checked by [`extensions::check`](crate::internals::extensions::check).
     ///
     /// # Errors
     /// Returns [`DropReason::BadSection`] or [`DropReason::BadRecord`]. The datagram is then dropped as a whole.

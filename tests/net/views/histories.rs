@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use bruit::internals::Rng;
 use bruit::net::{Handle, Merged, Options, Watch};
 use bruit::testing::Network;
-use bruit::{Class, Name, Rng, SharedOp, SharedWrite, Span, Write};
+use bruit::{Class, Name, SharedOp, SharedWrite, Span, Write};
 
 use crate::common::waiting::PATIENCE;
 

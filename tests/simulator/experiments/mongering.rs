@@ -1,6 +1,6 @@
 //! Tests of the experiment on rumor mongering.
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use bruit_sim::experiment::mongering::{Report, Rule, Setup, run};
 use bruit_sim::experiment::{Distribution, Engine, SetupError};
 use bruit_sim::plan::{Calls, Counts, Mongering, Stops};

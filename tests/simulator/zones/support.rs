@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit::wire::Section;
+use bruit::internals::wire::Section;
 use bruit::{
     Class, Config, Event, Instant, Limits, Node, Order, Publication, RumorId, SharedOp, SharedValue, SharedWrite, Span,
     Topic, ZoneLinks,

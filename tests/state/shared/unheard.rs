@@ -1,6 +1,7 @@
 //! Tests that a key does not depend on who has heard of it, or of its unset.
 
-use bruit::{Config, MergeRule, Rng, SharedOp, SharedWrite, Span};
+use bruit::internals::Rng;
+use bruit::{Config, MergeRule, SharedOp, SharedWrite, Span};
 use bruit_sim::HostId;
 
 use super::{all_see, op, seen, set, with};

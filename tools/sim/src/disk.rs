@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use bruit::Rng;
 use bruit::folder::Disk;
+use bruit::internals::Rng;
 
 /// The unit in which a disk writes a file.
 const SECTOR: usize = 512;

@@ -1,7 +1,8 @@
 //! A link: the properties of the network from one host to another. These are latency, loss, duplication and reordering.
 //! The opposite direction has a link of its own.
 
-use bruit::{Rng, Span};
+use bruit::Span;
+use bruit::internals::Rng;
 
 use super::lognormal;
 

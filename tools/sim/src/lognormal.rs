@@ -6,7 +6,8 @@
 //! exponential function is computed in fixed-point arithmetic, as a product of repeated square roots of two. The
 //! results of floating-point functions can differ between the mathematical libraries of two systems.
 
-use bruit::{Rng, Span};
+use bruit::Span;
+use bruit::internals::Rng;
 
 /// The numbers `2^(1/2)`, `2^(1/4)`, `2^(1/8)` and so on, with 32 fractional bits. [`exp2`] multiplies its result by
 /// one of them for each bit that is set in the fraction of its argument.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::Rng;
+use bruit::internals::Rng;
 
 use super::link::{Latency, Link, Passage};
 use super::spec::HostId;

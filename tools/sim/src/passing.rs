@@ -3,7 +3,9 @@
 
 use core::net::SocketAddr;
 
-use bruit::wire::{FLAG_INTRO, Kind, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, SUITE_PLAIN, SUITE_SEALED, Sections};
+use bruit::internals::wire::{
+    FLAG_INTRO, Kind, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, SUITE_PLAIN, SUITE_SEALED, Sections,
+};
 use bruit::{Instant, Span};
 
 use super::spec::HostId;

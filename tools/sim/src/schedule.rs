@@ -153,7 +153,8 @@ impl Schedule {
 
 #[cfg(test)]
 mod tests {
-    use bruit::{Rng, Span};
+    use bruit::Span;
+    use bruit::internals::Rng;
 
     use super::*;
 

@@ -7,8 +7,8 @@ mod pages;
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use bruit::extensions::ExtensionKind;
-use bruit::wire::{Binding, Datagram, MIN_MAX_DATAGRAM, Writer};
+use bruit::internals::extensions::ExtensionKind;
+use bruit::internals::wire::{Binding, Datagram, MIN_MAX_DATAGRAM, Writer};
 use bruit::{
     BootId, Class, ClusterKey, Config, Counters, Identity, Input, Instant, Limits, MergeRule, Name, Node, Params,
     Profile, SharedOp, SharedWrite, Span, Stamp, Write,

@@ -2,7 +2,7 @@
 //! and versions come from small sets, so that the entries often concern each other.
 
 use arbitrary::{Result, Unstructured};
-use bruit::wire::{Nature, RawSequence, StateHead};
+use bruit::internals::wire::{Nature, RawSequence, StateHead};
 use bruit::{Class, MergeRule, Node, NodeId, Stamp};
 
 use crate::cast::CAST;

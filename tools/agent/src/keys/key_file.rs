@@ -1,4 +1,4 @@
-//! Reads the file with the keys that all agents of a cluster share. [`bruit::seal::key_text`] has the format of its text.
+//! Reads the file with the keys that all agents of a cluster share. [`bruit::internals::key_text`] has the format of its text.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -8,8 +8,8 @@ use crate::config::Settings;
 use crate::terminal::failure::{Code, Failure};
 use crate::terminal::input::{Input, is_pipe};
 use crate::terminal::{shell, text};
+pub use bruit::internals::key_text::{parse, write};
 use bruit::net::key_file::exposing_mode;
-pub use bruit::seal::key_text::{parse, write};
 use bruit::seal::{Keyring, Sealing};
 use zeroize::Zeroizing;
 

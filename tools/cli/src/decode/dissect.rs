@@ -1,9 +1,10 @@
 //! Dissects one datagram: its header, its checksum, its sections, and the first mistake with its offset.
 
 use bruit::DropReason;
-use bruit::extensions::{self, ExtensionKind};
-use bruit::seal::{SealDrop, TAG_LEN};
-use bruit::wire::{Datagram, Kind, OVERHEAD, SECTION_HEADER, Sections, VERSION};
+use bruit::internals::TAG_LEN;
+use bruit::internals::extensions::{self, ExtensionKind};
+use bruit::internals::wire::{Datagram, Kind, OVERHEAD, SECTION_HEADER, Sections, VERSION};
+use bruit::seal::SealDrop;
 use serde::Serialize;
 
 use super::Found;
@@ -172,7 +173,11 @@ fn header_mistake(reason: DropReason, bytes: &[u8]) -> Mistake {
     let at = |i: usize| bytes.get(i).copied().unwrap_or_default();
     let places = [
         (DropReason::Short, bytes.len(), format!("{} bytes; the smallest datagram has {OVERHEAD}", bytes.len())),
-        (DropReason::NotBruit, 0, format!("the first byte is {:#04x}, not {:#04x}", at(0), bruit::wire::MAGIC)),
+        (
+            DropReason::NotBruit,
+            0,
+            format!("the first byte is {:#04x}, not {:#04x}", at(0), bruit::internals::wire::MAGIC),
+        ),
         (DropReason::UnknownVersion, 1, format!("version {}; this build speaks {VERSION}", at(1))),
         (
             DropReason::UnknownSuite,

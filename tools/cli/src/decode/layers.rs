@@ -64,7 +64,7 @@ pub fn bruit_payload(link: Link, frame: &[u8], port: Option<u16>) -> Option<Payl
         LaxNetSlice::Arp(_) => return None,
     };
     let Some(TransportSlice::Udp(udp)) = packet.transport else { return None };
-    let ours = udp.payload().first() == Some(&bruit::wire::MAGIC)
+    let ours = udp.payload().first() == Some(&bruit::internals::wire::MAGIC)
         && port.is_none_or(|p| p == udp.source_port() || p == udp.destination_port());
     ours.then(|| Payload {
         route: (SocketAddr::new(from, udp.source_port()), SocketAddr::new(to, udp.destination_port())),

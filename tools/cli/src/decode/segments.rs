@@ -2,7 +2,7 @@
 //! and the kernel or the network device divides it later (segmentation offload). A capture on the host of the sender
 //! may still show the whole message as one packet.
 
-use bruit::wire::OVERHEAD;
+use bruit::internals::wire::OVERHEAD;
 
 /// The part of the header that all datagrams of one sender have in common: cluster, boot id and node id.
 const SENDER: core::ops::Range<usize> = 8..24;

@@ -6,8 +6,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use bruit::internals::wire::{Binding, Datagram, Header, Section, Sections};
 use bruit::seal::Keyring;
-use bruit::wire::{Binding, Datagram, Header, Section, Sections};
 use bruit::{BootId, ClusterKey, DropReason};
 use bruit_agent::config::DEFAULT_CLUSTER;
 use serde::Serialize;

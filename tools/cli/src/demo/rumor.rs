@@ -4,8 +4,9 @@
 
 use std::time::{Duration, Instant};
 
+use bruit::internals::Histogram;
 use bruit::net::{CommandError, Delivery, Handle};
-use bruit::{Class, Histogram, Order, Topic};
+use bruit::{Class, Order, Topic};
 use bruit_agent::protocol::view::Distribution;
 
 /// How a rumor reached a reader.

@@ -1,7 +1,7 @@
 //! Calculates the speed and the cost of fast suspicion, for the profile `realtime`.
 
 use bruit::FastSuspicion;
-use bruit::wire::{OVERHEAD, RawPing, SECTION_HEADER};
+use bruit::internals::wire::{OVERHEAD, RawPing, SECTION_HEADER};
 use bruit_sim::plan::Watch;
 use bruit_sim::plan::cost::Traffic;
 use serde::Serialize;

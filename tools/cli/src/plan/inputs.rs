@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::{Config, FANOUT_MAX, Profile};
+use bruit::internals::FANOUT_MAX;
+use bruit::{Config, Profile};
 use bruit_agent::config::{AgentProfile, named};
 use bruit_sim::plan::{
     Answer, Demand, Detect, Fixed, Ground, Milestone, Mode, Model, PlanError, Scenario, Watch, with_probe_interval,

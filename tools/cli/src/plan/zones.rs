@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bruit::ZoneLink;
-use bruit::wire::{OVERHEAD, RawPing, SECTION_HEADER};
+use bruit::internals::wire::{OVERHEAD, RawPing, SECTION_HEADER};
 use bruit_agent::terminal::output::{Paint, Table, bytes, three_digits};
 use bruit_sim::plan::PlanError;
 use bruit_sim::plan::cost::IPV4_UDP;

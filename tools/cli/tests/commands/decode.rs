@@ -3,8 +3,10 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
+use bruit::internals::wire::{
+    Binding, Claim, Header, Hello, Kind, Profile, RawAck, RawClaim, RawHello, RawPing, State, Writer,
+};
 use bruit::seal::Key;
-use bruit::wire::{Binding, Claim, Header, Hello, Kind, Profile, RawAck, RawClaim, RawHello, RawPing, State, Writer};
 use bruit::{BootId, ClusterKey, Incarnation, NodeId};
 
 use crate::support::{self, Agent, Outcome, bruit};
@@ -61,7 +63,7 @@ fn profile(name: &str, boot: BootId) -> Profile<'_> {
         claim: claim(name, boot, State::Alive),
         boot,
         addr: "127.0.0.1:4101".parse().expect("an address"),
-        protocol: bruit::wire::PROTOCOL,
+        protocol: bruit::internals::wire::PROTOCOL,
         name,
         zone: "eu",
         tags: b"\x04role\x05cache",

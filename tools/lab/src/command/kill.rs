@@ -4,7 +4,8 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use bruit::{Config, Profile, Rng};
+use bruit::internals::Rng;
+use bruit::{Config, Profile};
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::Table;
 use bruit_agent::terminal::progress::Line;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::progress::Line;
 

@@ -4,8 +4,9 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use bruit::internals::Rng;
 use bruit::wire::State;
-use bruit::{Config, Profile, Rng};
+use bruit::{Config, Profile};
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::Table;
 use bruit_agent::terminal::progress::Line;

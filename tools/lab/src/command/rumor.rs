@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use bruit::internals::Rng;
 use bruit::net::Handle;
-use bruit::{Class, Config, Order, Profile, Rng};
+use bruit::{Class, Config, Order, Profile};
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::Table;
 use bruit_agent::terminal::progress::Line;

@@ -9,8 +9,9 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use bruit::internals::Rng;
 use bruit::seal::{Key, Keyring};
-use bruit::{Config, Profile, Rng};
+use bruit::{Config, Profile};
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::Table;
 use bruit_agent::terminal::progress::Line;

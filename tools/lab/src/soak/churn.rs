@@ -6,7 +6,7 @@ use std::sync::mpsc::channel;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use bruit_agent::terminal::failure::Failure;
 use serde_json::{Value, json};
 

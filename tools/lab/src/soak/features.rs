@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use clap::ValueEnum;
 
 /// A feature of the agents, or a kind of fault besides crashes, pauses and departures.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use bruit_agent::terminal::failure::Failure;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};

@@ -29,7 +29,8 @@ use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use bruit::{Config, Limits, Rng};
+use bruit::internals::Rng;
+use bruit::{Config, Limits};
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::progress::Line;
 use serde_json::{Value, json};

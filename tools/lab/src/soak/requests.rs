@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use bruit_agent::terminal::failure::Failure;
 use serde_json::{Value, json};
 

@@ -27,8 +27,8 @@
 
 use core::time::Duration;
 
-use bruit::internals::Spread;
-use bruit::{Config, Event, FANOUT_MAX, Instant, NodeId, Profile, Sends, Span};
+use bruit::internals::{FANOUT_MAX, Spread};
+use bruit::{Config, Event, Instant, NodeId, Profile, Sends, Span};
 
 use super::distribution::Distribution;
 use super::runs::{Progress, Runs, trace_of};

@@ -16,8 +16,8 @@
 //! The cycles are numbered. [`Report::average`] is the number of the cycle in which a site receives the rumor, averaged
 //! over the sites. The paper's t_ave agrees with this mean in table 3, but is up to a quarter higher in tables 1 and 2.
 
-use bruit::internals::SENDS_MAX;
-use bruit::{Profile, Rng};
+use bruit::Profile;
+use bruit::internals::{Rng, SENDS_MAX};
 use libm::{floor, log10, pow};
 
 use super::distribution::Distribution;

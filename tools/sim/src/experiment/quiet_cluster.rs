@@ -23,7 +23,7 @@
 use core::time::Duration;
 
 use bruit::internals::SENDS_MAX;
-use bruit::wire::{Kind, MIN_MAX_DATAGRAM, Mode, Section};
+use bruit::internals::wire::{Kind, MIN_MAX_DATAGRAM, Mode, Section};
 use bruit::{
     Class, Config, Event, Incarnation, Instant, Limits, MemberView, NodeId, Order, Params, Publication, Rule, RumorId,
     Sends, Span, Topic, Write,

@@ -9,7 +9,7 @@
 //! stop. Nodes that forward a rumor at first receipt can be faster than this model, and nodes that stop sending can be
 //! slower.
 
-use bruit::wire::{Kind, Mode, Section};
+use bruit::internals::wire::{Kind, Mode, Section};
 use bruit::{Class, Event, Instant, Order, Params, Profile, Publication, Rule, RumorId, Span, Topic};
 
 use super::distribution::Distribution;

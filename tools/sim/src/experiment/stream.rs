@@ -1,7 +1,7 @@
 //! Measures a steady stream: urgent rumors that one node publishes at a constant rate. After the first of them, nodes
 //! send the payloads along a tree, so that each node gets about one copy.
 
-use bruit::wire::{Kind, Section};
+use bruit::internals::wire::{Kind, Section};
 use bruit::{Class, Event, Instant, Order, Publication, RumorId, Span, Topic};
 
 use super::distribution::Distribution;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bruit::wire::{MIN_MAX_DATAGRAM, Section};
+use bruit::internals::wire::{MIN_MAX_DATAGRAM, Section};
 use bruit::{Class, Event, Instant, Order, Params, Profile, Publication, RumorId, Span, Topic};
 
 use super::distribution::Distribution;

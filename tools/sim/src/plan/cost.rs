@@ -7,7 +7,7 @@
 use core::time::Duration;
 
 use bruit::Node;
-use bruit::wire::{
+use bruit::internals::wire::{
     BUCKETS, OVERHEAD, OVERHEAD_INTRO, RawAck, RawClaim, RawListing, RawNack, RawPing, RawPingRequest, RawProfile,
     RawSums, RawWant, SECTION_HEADER,
 };
@@ -284,7 +284,7 @@ pub fn memory_bytes(detection: &Detection) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use bruit::wire::Mode;
+    use bruit::internals::wire::Mode;
 
     use super::*;
     use crate::plan::model::Scenario;

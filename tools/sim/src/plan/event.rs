@@ -23,7 +23,7 @@
 //! In a small cluster, the start and the end of a spread overlap. Up to [`SMALL`] living nodes, the spread is therefore
 //! [simulated](super::event_model::run_event), always with the same seed.
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use libm::exp;
 
 use super::curve::{CurveStart, SpreadCurve};
@@ -329,7 +329,7 @@ pub fn poisson_at_most(mean: f64, max: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use bruit::wire::Mode;
+    use bruit::internals::wire::Mode;
     use libm::log;
 
     use super::*;

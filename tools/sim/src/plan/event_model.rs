@@ -7,7 +7,7 @@
 //! this simulation itself, because its formulas treat the start and the end of a spread separately. In a small cluster
 //! the two overlap.
 
-use bruit::Rng;
+use bruit::internals::Rng;
 
 use super::model::{Model, ROUNDS_MAX, Scenario, chance, pick_targets, uniform};
 
@@ -55,7 +55,7 @@ pub fn run_event(model: &Model, latency: f64, rng: &mut Rng) -> Vec<f64> {
 
 #[cfg(test)]
 mod tests {
-    use bruit::wire::Mode;
+    use bruit::internals::wire::Mode;
 
     use super::*;
 

@@ -45,7 +45,7 @@ mod probe;
 mod rounds;
 mod solve;
 
-pub use bruit::wire::Mode;
+pub use bruit::internals::wire::Mode;
 pub use detection::{Detection, Milestone, Watch};
 pub use error::PlanError;
 pub use event::{EventTime, LATENCY_MAX, SMALL};

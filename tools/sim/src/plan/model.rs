@@ -14,9 +14,9 @@
 //! that the computation in [`rounds`](super::rounds) can be checked against it. Demers et al. (PODC 1987, §1.3) call
 //! this model simple epidemics.
 
-pub use bruit::wire::Mode;
+pub use bruit::internals::wire::Mode;
 
-use bruit::Rng;
+use bruit::internals::Rng;
 
 use super::error::{PlanError, within};
 

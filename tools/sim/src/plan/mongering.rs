@@ -16,7 +16,7 @@
 //! is the t_ave of table 3 of the paper. Tables 1 and 2 print a t_ave that is a tenth to a quarter higher than the
 //! mean, although the rest of each row agrees, so in these two tables t_ave must be a different quantity.
 
-use bruit::Rng;
+use bruit::internals::Rng;
 
 use super::error::{PlanError, within};
 use super::model::{NODES_MAX, chance};
@@ -241,7 +241,7 @@ fn other_site(site: usize, sites: u32, rng: &mut Rng) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use bruit::wire::Mode;
+    use bruit::internals::wire::Mode;
     use libm::exp;
 
     use super::*;

@@ -111,7 +111,7 @@ impl OneRound {
 
 #[cfg(test)]
 mod tests {
-    use bruit::wire::Mode;
+    use bruit::internals::wire::Mode;
 
     use super::*;
 

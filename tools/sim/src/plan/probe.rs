@@ -82,7 +82,7 @@ impl Probe {
 
 #[cfg(test)]
 mod tests {
-    use bruit::Rng;
+    use bruit::internals::Rng;
 
     use super::*;
     use crate::plan::model::chance;

@@ -276,8 +276,8 @@ impl Chain {
 
 #[cfg(test)]
 mod tests {
-    use bruit::Rng;
-    use bruit::wire::Mode;
+    use bruit::internals::Rng;
+    use bruit::internals::wire::Mode;
     use libm::{log, log2};
 
     use super::*;

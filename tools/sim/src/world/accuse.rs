@@ -4,7 +4,7 @@
 //! receiver is suspect. The receiver refutes the suspicion with its next incarnation. This refutation is the update
 //! that spreads to all members.
 
-use bruit::wire::{Binding, Claim, Header, Kind, MIN_MAX_DATAGRAM, RawClaim, State, Writer};
+use bruit::internals::wire::{Binding, Claim, Header, Kind, MIN_MAX_DATAGRAM, RawClaim, State, Writer};
 use bruit::{ClusterKey, Incarnation, Phase};
 
 use super::World;

@@ -14,7 +14,7 @@
 use core::net::SocketAddr;
 
 use bruit::internals::MEMBER_LIST_END;
-use bruit::wire::{
+use bruit::internals::wire::{
     Binding, Claim, Cookie, Header, Kind, MIN_MAX_DATAGRAM, PROTOCOL, Profile, RawCookie, RawPage, RawPageRequest,
     SECTION_HEADER, Section, SeedStatus, State, Writer,
 };

@@ -4,8 +4,9 @@
 use core::net::SocketAddr;
 use std::collections::VecDeque;
 
+use bruit::internals::Rng;
 use bruit::seal::Sealing;
-use bruit::{Event, Instant, Node, Notice, Rng, Span};
+use bruit::{Event, Instant, Node, Notice, Span};
 
 use super::rumor_loops::RumorLoops;
 use super::storage::Storage;

@@ -21,9 +21,9 @@ pub(crate) mod work;
 use core::net::SocketAddr;
 use std::collections::VecDeque;
 
-use bruit::internals::NodeHooks;
+use bruit::internals::{NodeHooks, Rng};
 use bruit::wire::MAX_MAX_DATAGRAM;
-use bruit::{ConfigError, Input, Instant, Node, Rng, Span};
+use bruit::{ConfigError, Input, Instant, Node, Span};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::addresses::{AddressOwner, Addresses};

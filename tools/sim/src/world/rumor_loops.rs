@@ -5,9 +5,9 @@ use core::net::SocketAddr;
 use core::sync::atomic::AtomicU64;
 use std::sync::Arc;
 
-use bruit::internals::{NodeHooks, ParamsHooks, event_loop_of};
+use bruit::internals::{NodeHooks, ParamsHooks, Rng, event_loop_of};
 use bruit::seal::Sealing;
-use bruit::{ConfigError, Input, Instant, MemberView, Node, NodeId, Params, Phase, Refusal, Rng};
+use bruit::{ConfigError, Input, Instant, MemberView, Node, NodeId, Params, Phase, Refusal};
 
 use super::World;
 use crate::observe::AnyObserver;

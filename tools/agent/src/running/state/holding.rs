@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use crate::terminal::failure::{Code, Failure};
+use bruit::internals::Inability;
 use bruit::net::{Handle, Surveyed};
 use bruit::wire::Progress;
-use bruit::{Inability, NodeId, Phase};
+use bruit::{NodeId, Phase};
 
 use super::keeping::{is_whole_cluster, keep};
 use super::replica::Replica;

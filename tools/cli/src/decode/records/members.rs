@@ -1,7 +1,7 @@
 //! Formats the records about members: probes, claims (which say what state a member is in), profiles, and messages for
 //! joining.
 
-use bruit::wire::{
+use bruit::internals::wire::{
     Claim, Cookie, Hello, NackReason, Profile, RawClaim, RawLeave, RawNack, RawPage, RawPageRequest, RawPingRequest,
     RawSums,
 };
@@ -46,7 +46,7 @@ fn claim(claim: &Claim) -> Record {
 }
 
 pub(super) fn profile(profile: &Profile<'_>) -> Record {
-    let tags: Vec<String> = bruit::Tags::new(profile.tags).map(|(k, v)| format!("{k}={v}")).collect();
+    let tags: Vec<String> = bruit::internals::Tags::new(profile.tags).map(|(k, v)| format!("{k}={v}")).collect();
     Record::default()
         .with("name", profile.name)
         .hex("addr", profile.addr)

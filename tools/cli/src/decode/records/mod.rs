@@ -6,7 +6,7 @@ pub mod questions;
 mod rumors;
 mod state;
 
-use bruit::wire::{Header, Section};
+use bruit::internals::wire::{Header, Section};
 use serde::Serialize;
 use serde::ser::Serializer;
 use serde_json::Value;

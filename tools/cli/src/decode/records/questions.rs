@@ -1,10 +1,10 @@
 //! Formats the sections of questions.
 
-use bruit::extensions::ExtensionKind;
-use bruit::extensions::question_offer::RawOffer;
-use bruit::extensions::question_piece::Piece;
-use bruit::extensions::question_status::RawStatus;
-use bruit::wire::RawExtension;
+use bruit::internals::extensions::ExtensionKind;
+use bruit::internals::extensions::question_offer::RawOffer;
+use bruit::internals::extensions::question_piece::Piece;
+use bruit::internals::extensions::question_status::RawStatus;
+use bruit::internals::wire::RawExtension;
 
 use super::Record;
 

@@ -1,6 +1,6 @@
 //! Formats the records about rumors: the rumors themselves, and which of them a node has or lacks.
 
-use bruit::wire::{Digest, RawRumorSync, Rumor, RumorIds};
+use bruit::internals::wire::{Digest, RawRumorSync, Rumor, RumorIds};
 
 use super::{Record, nonce};
 

@@ -1,7 +1,7 @@
 //! Formats the records about replicated state: keys, how much of each owner's state a node holds, and how two nodes
 //! find their differences.
 
-use bruit::wire::{
+use bruit::internals::wire::{
     LogDigest, RawStateListing, RawStateSpan, RawStateSums, RawStateWalk, RawSurvey, RawSurveyed, StateEntry,
     StateHead, StatePoint, StateWant,
 };

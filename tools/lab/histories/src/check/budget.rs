@@ -11,8 +11,8 @@
 
 use std::collections::BTreeMap;
 
-use bruit::extensions::ExtensionKind;
 use bruit::internals::ParamsFields;
+use bruit::internals::extensions::ExtensionKind;
 use bruit::wire::Kind;
 use bruit::{Instant, Params, Span};
 use bruit_sim::passing::has_code;

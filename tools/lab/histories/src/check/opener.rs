@@ -3,9 +3,9 @@
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
 
+use bruit::internals::wire::{Binding, Header, MAX_MAX_DATAGRAM};
 use bruit::internals::{LOOPS_MAX, NodeHooks, parse_datagram};
 use bruit::seal::{Key, Sealing};
-use bruit::wire::{Binding, Header, MAX_MAX_DATAGRAM};
 use bruit::{BootId, ClusterKey, Node, NodeId};
 use bruit_sim::passing::{body_of, is_sealed};
 

@@ -14,8 +14,8 @@ use core::net::SocketAddr;
 use std::collections::BTreeSet;
 
 use bruit::Node;
+use bruit::internals::wire::{Binding, Kind, Section, Sections};
 use bruit::internals::{LOOPS_MAX, parse_datagram};
-use bruit::wire::{Binding, Kind, Section, Sections};
 use bruit_sim::passing::has_code;
 use bruit_sim::{HostId, Passing};
 

@@ -1,6 +1,7 @@
 //! The actions on a cluster that a random test plan can contain. They refer to nodes by their numbers in the plan.
 
-use bruit::{Class, DropReason, Limits, MergeRule, Rng, Span};
+use bruit::internals::Rng;
+use bruit::{Class, DropReason, Limits, MergeRule, Span};
 use bruit_sim::Death;
 
 /// A change to some of a node's own keys, which only this node writes.

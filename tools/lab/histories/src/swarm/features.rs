@@ -1,6 +1,7 @@
 //! Draws the features of the cluster in a random history. They are drawn independently, so all of them meet.
 
-use bruit::{Rng, Span};
+use bruit::Span;
+use bruit::internals::Rng;
 use bruit_sim::Build;
 
 use super::plan::{Plan, one_of};

@@ -4,7 +4,7 @@
 use core::net::SocketAddr;
 
 use bruit::internals::ParamsFields;
-use bruit::wire::{
+use bruit::internals::wire::{
     Binding, Header, Hello, Kind, MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD, RawHello, RawLeave, RawPageRequest,
     RawPing, Writer,
 };

@@ -4,8 +4,9 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use bruit::wire::Mode;
-use bruit::{Config, Limits, Profile, Rng, Span};
+use bruit::internals::Rng;
+use bruit::internals::wire::Mode;
+use bruit::{Config, Limits, Profile, Span};
 use bruit_sim::{Latency, Link};
 
 use super::act::Act;

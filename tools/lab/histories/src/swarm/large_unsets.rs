@@ -1,6 +1,7 @@
 //! Gives some histories values so short that an unset, or a write over concurrent values, needs several entries, and lets other writes meet its steps.
 
-use bruit::{Class, MergeRule, Rng, Span};
+use bruit::internals::Rng;
+use bruit::{Class, MergeRule, Span};
 
 use super::history::History;
 use super::plan::one_of;

@@ -3,8 +3,9 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use bruit::wire::Mode;
-use bruit::{Class, Config, ConfigError, DropReason, Limits, MergeRule, Params, Profile, Rng, Span};
+use bruit::internals::Rng;
+use bruit::internals::wire::Mode;
+use bruit::{Class, Config, ConfigError, DropReason, Limits, MergeRule, Params, Profile, Span};
 use bruit_sim::{Death, Latency, Link};
 
 use super::act::{Act, Deed, SharedDeed};

@@ -8,8 +8,9 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use bruit::wire::Mode;
-use bruit::{Class, Config, Limits, Profile, Rng, RumorStart, Span};
+use bruit::internals::Rng;
+use bruit::internals::wire::Mode;
+use bruit::{Class, Config, Limits, Profile, RumorStart, Span};
 use bruit_sim::{Death, Latency, Link};
 
 use super::act::Act;

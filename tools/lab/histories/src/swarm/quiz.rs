@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use bruit::internals::{NodeHooks, ParamsFields, audience_of};
+use bruit::internals::{NodeHooks, ParamsFields, Rng, audience_of};
 use bruit::wire::State;
 use bruit::{
-    BootId, Event, Instant, Name, Node, QUESTION_PAYLOAD_MAX, Question, QuestionError, QuestionEvent, QuestionId, Rng,
-    Span, Unanswered,
+    BootId, Event, Instant, Name, Node, QUESTION_PAYLOAD_MAX, Question, QuestionError, QuestionEvent, QuestionId, Span,
+    Unanswered,
 };
 use bruit_sim::HostId;
 

@@ -7,8 +7,9 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use bruit::wire::Mode;
-use bruit::{Class, Config, Limits, MergeRule, Profile, Rng, Span};
+use bruit::internals::Rng;
+use bruit::internals::wire::Mode;
+use bruit::{Class, Config, Limits, MergeRule, Profile, Span};
 use bruit_sim::{Death, Latency, Link};
 
 use super::act::{Act, Deed, SharedDeed};

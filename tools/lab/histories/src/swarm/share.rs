@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use bruit::{Class, Limits, MergeRule, Rng, Span};
+use bruit::internals::Rng;
+use bruit::{Class, Limits, MergeRule, Span};
 
 use super::act::SharedDeed;
 use super::plan::{LEASE_MAX_S, one_of};

@@ -5,7 +5,7 @@
 //! (Zeller and Hildebrandt 2002), but only with the step that removes one piece of the list at a time. Nodes,
 //! parameters and pauses follow.
 
-use bruit::wire::Mode;
+use bruit::internals::wire::Mode;
 use bruit::{Config, Limits, Span};
 use bruit_sim::Latency;
 

@@ -1,6 +1,7 @@
 //! Gives some histories limits so low that tables and queues are full when the faults come, and steps that fill them.
 
-use bruit::{Class, Rng, Span};
+use bruit::internals::Rng;
+use bruit::{Class, Span};
 
 use super::act::{Act, Deed};
 use super::history::History;

@@ -5,8 +5,8 @@ use std::net::UdpSocket;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
+use bruit::internals::wire::{Binding, Header, Rumor, Writer};
 use bruit::net::Handle;
-use bruit::wire::{Binding, Header, Rumor, Writer};
 use bruit::{Class, ClusterKey, NodeId, RumorId, Topic};
 use bruit_agent::nodes::LOOPBACK;
 use bruit_agent::terminal::failure::Failure;

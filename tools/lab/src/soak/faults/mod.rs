@@ -11,7 +11,7 @@ mod stops;
 
 use std::time::Duration;
 
-use bruit::Rng;
+use bruit::internals::Rng;
 use bruit_agent::terminal::failure::Failure;
 
 use super::Plan;

@@ -12,7 +12,8 @@
 
 mod models;
 
-use bruit::{Profile, Rng, Span};
+use bruit::internals::Rng;
+use bruit::{Profile, Span};
 
 use super::distribution::Distribution;
 use super::runs::{MemoryNeed, Progress, Runs, trace_of};

@@ -4,7 +4,7 @@
 //! Each node holds a [`Share`]: its part of the sum of all contributed numbers, and its part of their count. In
 //! push-sum, each node also holds a weight.
 
-use bruit::Rng;
+use bruit::internals::Rng;
 
 use super::Share;
 

@@ -32,7 +32,7 @@ use crate::plan::EventTime;
 #[cfg(doc)]
 use bruit::Config;
 use bruit::Span;
-use bruit::wire::Mode;
+use bruit::internals::wire::Mode;
 use bruit::{Profile, Sends};
 
 use crate::Latency;

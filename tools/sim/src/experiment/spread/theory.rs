@@ -1,7 +1,7 @@
 //! The results that theory predicts for the spread of an update: from an exact recurrence or a model in continuous
 //! time, and from a proven formula if there is one.
 
-use bruit::wire::Mode;
+use bruit::internals::wire::Mode;
 use libm::{log, log2};
 
 use super::Setup;

@@ -1,7 +1,7 @@
 //! Gives a node replicated keys and values whose owners are not members. The node receives them in forged datagrams,
 //! which are the same as those of a member that holds these keys.
 
-use bruit::wire::{Binding, Draft, Header, Nature, StateEntry, StateHead, Writer};
+use bruit::internals::wire::{Binding, Draft, Header, Nature, StateEntry, StateHead, Writer};
 use bruit::{Class, Config, ConfigError, Limits, NodeId, Params};
 
 use super::{KEYS, VALUE};

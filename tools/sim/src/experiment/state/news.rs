@@ -1,7 +1,7 @@
 //! Measures how long a write needs to reach all nodes. Writes of class normal spread in gossip rounds, and nodes
 //! forward urgent ones at first receipt. So the report also contains the lengths of a round and of a hop.
 
-use bruit::wire::Mode;
+use bruit::internals::wire::Mode;
 use bruit::{Class, Instant, Profile, Span, Write};
 
 use super::writer_params;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use bruit::wire::{Datagram, Header};
+use bruit::internals::wire::{Datagram, Header};
 use bruit::{Class, Instant, Node, Profile, Span, Write};
 
 use super::writer_params;

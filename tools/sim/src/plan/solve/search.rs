@@ -13,7 +13,7 @@
 
 use core::time::Duration;
 
-use bruit::{FANOUT_MAX, HELPERS_MAX};
+use bruit::internals::{FANOUT_MAX, HELPERS_MAX};
 
 use super::requirements::{Plan, Requirements};
 use super::{Ground, grid};

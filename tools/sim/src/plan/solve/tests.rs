@@ -1,6 +1,6 @@
 //! Compares the search with an exhaustive one, and tests that each requirement of a demand can decide the answer.
 
-use bruit::wire::Mode;
+use bruit::internals::wire::Mode;
 use bruit::{Config, Limits, Params, Profile};
 
 use super::*;

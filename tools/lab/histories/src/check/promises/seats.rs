@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::extensions::seating::{Lineage, Seat, Seating, VoterId};
+use bruit::internals::extensions::seating::{Lineage, Seat, Seating, VoterId};
 use bruit::internals::{NodeHooks, ParamsHooks, SeatingHooks, is_held_by};
 use bruit::{Instant, Node, Phase, Voters};
 use bruit_sim::{FolderEvent, HostId};

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use bruit::wire::Mode;
+use bruit::internals::wire::Mode;
 use bruit::{Instant, Limits, Node, Order, Params, Span, ZoneLinks};
 use bruit_sim::{Death, HostId, Link, Spec, address, numbered_keys};
 

@@ -1,6 +1,7 @@
 //! Draws scenes in which a host changes its role: it moves to another cluster, or a new host takes its name.
 
-use bruit::{Rng, Span};
+use bruit::Span;
+use bruit::internals::Rng;
 use bruit_sim::Death;
 
 use super::{CALM_INTERVALS, Scenes};

@@ -12,7 +12,8 @@ mod steady;
 
 use std::collections::BTreeSet;
 
-use bruit::{Class, MergeRule, Rng, Span};
+use bruit::internals::Rng;
+use bruit::{Class, MergeRule, Span};
 use bruit_sim::Death;
 
 use super::act::Act;
