@@ -28,8 +28,12 @@ const SILENT_INTERVALS: u32 = 2;
 const UNANSWERED_INTERVALS: u32 = 10;
 /// The window before the first poll, in rumors. The smallest store has room for it.
 const FIRST_WINDOW: u64 = 18;
-/// Congestion shrinks the window to no fewer bytes on the wire than this.
-const WINDOW_BYTES_MIN: u64 = 12_000;
+/// Congestion shrinks the windows until all their copies have this many bytes, which the buffer of a switch can hold.
+const BYTES_UNDER_WAY_MIN: u64 = 96_000;
+/// The range of the least window of one stream, in bytes on the wire.
+const LEAST_WINDOW: (u64, u64) = (2_800, 12_000);
+/// A wait of a gossip interval divided by this number shows congestion: the last rumors or the polls were lost.
+const TIMEOUT_PART: u32 = 4;
 /// Nobody waits to keep a rumor that is this many gossip intervals old.
 const KEPT_INTERVALS: u32 = 30;
 /// A poll requests a rumor that is this far in the future. The follower lacks it, and so answers with its digest.
@@ -88,27 +92,32 @@ struct Congestion {
     window: u64,
     /// Whether a follower has shown a gap since the last step.
     has_gap: bool,
-    /// Whether the publisher has waited since then. Otherwise the stream leaves room on its link, and gaps are random losses.
-    has_waited: bool,
+    /// The time at which the publisher has first had to wait since then. If it has not, the stream leaves room on its link,
+    /// and gaps are random losses.
+    waited_from: Option<Instant>,
+    waited_until: Instant,
     /// Gaps up to this sequence number have shrunk the window already.
     shrunk_at: u64,
 }
 
 impl Default for Congestion {
     fn default() -> Self {
-        Self { window: FIRST_WINDOW, has_gap: false, has_waited: false, shrunk_at: 0 }
+        Self { window: FIRST_WINDOW, has_gap: false, waited_from: None, waited_until: Instant::ZERO, shrunk_at: 0 }
     }
 }
 
 impl Congestion {
     /// Halves the window at congestion. Otherwise raises it, quickly until the first congestion. It never exceeds `max`.
-    fn step(&mut self, own: OwnStream<'_>, max: u64) {
-        if core::mem::take(&mut self.has_gap) & core::mem::take(&mut self.has_waited) {
+    /// `copies` is the number of streams times that of their receivers.
+    fn step(&mut self, cx: &Context, own: OwnStream<'_>, copies: u64, max: u64) {
+        let (has_gap, timeout) = (core::mem::take(&mut self.has_gap), cx.params.gossip_interval / TIMEOUT_PART);
+        if self.waited_from.take().is_some_and(|at| has_gap || self.waited_until.since(at) > timeout) {
             (self.window, self.shrunk_at) = (self.window / 2, own.last);
         } else {
-            self.window += self.window.div_ceil(if self.shrunk_at == 0 { 2 } else { 16 });
+            self.window += self.window.div_ceil(if self.shrunk_at == 0 { 4 } else { 16 });
         }
-        let min = WINDOW_BYTES_MIN.div_ceil(u64::from(own.mean_len()) + size_of::<RawRumor>() as u64);
+        let least_bytes = (BYTES_UNDER_WAY_MIN / copies.max(1)).clamp(LEAST_WINDOW.0, LEAST_WINDOW.1);
+        let min = least_bytes.div_ceil(u64::from(own.mean_len()) + size_of::<RawRumor>() as u64);
         self.window = self.window.max(min).min(max);
     }
 }
@@ -126,7 +135,7 @@ pub(crate) struct Pacing {
 
 impl Pacing {
     /// Notes a member's digest of this node's own rumors.
-    pub(in crate::rumors) fn note_digest(&mut self, own: OwnStream<'_>, member: MemberSlot, digest: &Digest) {
+    pub(crate) fn note_digest(&mut self, own: OwnStream<'_>, member: MemberSlot, digest: &Digest) {
         let Some(follower) = self.followers.iter_mut().find(|follower| follower.slot == member) else { return };
         follower.silent_since = None;
         self.congestion.has_gap |= digest.seen != 0 && digest.complete >= self.congestion.shrunk_at;
@@ -142,7 +151,8 @@ impl Pacing {
         if published > self.congestion.window / POLLS_PER_WINDOW {
             let all = published + cx.counters.rumors_new - self.polled_after.1;
             self.streams = (all - published / 8).div_ceil(published).clamp(self.streams / 2, STREAMS_MAX);
-            self.congestion.step(own, own.window(&cx.params.limits).div_ceil(self.streams));
+            let copies = self.streams * u64::from(members.roster.up_len());
+            self.congestion.step(cx, own, copies, own.window(&cx.params.limits).div_ceil(self.streams));
             self.polled_after = (own.last, cx.counters.rumors_new);
             self.choose_followers(cx, members);
             self.poll(cx, members, own, |_, _| true);
@@ -153,7 +163,8 @@ impl Pacing {
         if !self.followers.iter().any(|it| waits_for(cx, it)) || !own.keeps(cx, at_risk) {
             return None;
         }
-        self.congestion.has_waited = true;
+        self.congestion.waited_from.get_or_insert(now);
+        self.congestion.waited_until = now;
         let pause = interval / POLLS_PER_INTERVAL;
         if now.since(self.polled_at) >= pause {
             self.poll(cx, members, own, waits_for);
