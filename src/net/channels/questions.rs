@@ -10,6 +10,7 @@ use core::ops::Range;
 use core::time::Duration;
 use std::sync::Arc;
 
+use super::view_feed::FeedWriter;
 use crate::config::QUESTION_PAYLOAD_MAX;
 use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
 use crate::net::wakeups::mailbox::{Mailbox, Receiver, Sender, from_loop};
@@ -203,14 +204,16 @@ impl LoopEnds {
     }
 
     /// Passes on one batch of the node's events. Returns `false` if there is no event, or no empty batch.
-    pub(crate) fn report_events(&mut self, now: Instant, node: &mut Node) -> bool {
+    pub(crate) fn report_events(&mut self, now: Instant, node: &mut Node, views: &mut FeedWriter) -> bool {
         let Some(place) = self.batches.iter_mut().find(|batch| batch.is_some()) else { return false };
         while let Some(batch) = place.as_mut().filter(|batch| batch.has_room()) {
             let Some(event) = node.poll_question_without_receipt(now) else { break };
             batch.push(now, event);
         }
-        let filled = place.take_if(|batch| !batch.items.is_empty());
-        filled.map(|batch| self.report(Report::Batch(batch))).is_some()
+        let Some(filled) = place.take_if(|batch| !batch.items.is_empty()) else { return false };
+        views.precede_arrival(node);
+        self.report(Report::Batch(filled));
+        true
     }
 
     /// Reports it if a call that has found no room may find some now.

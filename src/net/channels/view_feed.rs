@@ -51,12 +51,18 @@ pub(crate) struct Requests {
     lacks_batch: AtomicBool,
     /// Whether the program's shared keys are wanted.
     wants_all: AtomicBool,
+    before_arrivals: AtomicU64,
 }
 
 impl Requests {
     /// Adds the program's shared keys to the copy, from the next request on.
     pub(crate) fn want_all(&self) {
         self.wants_all.store(true, SeqCst);
+    }
+
+    /// Returns the request whose view shows all changes of keys from before the last rumor, question, answer or event.
+    pub(crate) fn before_arrivals(&self) -> u64 {
+        self.before_arrivals.load(SeqCst)
     }
 
     /// Asks for a batch even if nothing has changed. Returns the number that [`Batch::request`] will reach.
@@ -132,6 +138,10 @@ pub(crate) struct FeedWriter {
     copied: SlotSet<EntrySlot>,
     /// The number of the last request that a batch has answered.
     answered: u64,
+    /// The number of slots that the node has marked in this round so far.
+    marked: u64,
+    /// Whether keys have changed since the last item for the program.
+    has_news: bool,
     /// The marks for the store, until the first request hands them to the node.
     unused_marks: Option<Box<SlotSet<EntrySlot>>>,
     changed_members: SlotSet<MemberSlot>,
@@ -158,6 +168,8 @@ pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
         copies_all: false,
         copied: SlotSet::new(Store::entry_slots(limits)),
         answered: 0,
+        marked: 0,
+        has_news: false,
         unused_marks: Some(Box::new(SlotSet::new(Store::entry_slots(limits)))),
         changed_members: SlotSet::new(limits.members as usize),
         member_hashes: vec![0; limits.members as usize].into_boxed_slice(),
@@ -189,6 +201,21 @@ impl FeedWriter {
         }
     }
 
+    /// Must precede each item for the program. Its reader then sees the keys that have arrived before it, although the
+    /// views are built later: "set the key, then publish `reload`" needs that.
+    pub(crate) fn precede_arrival(&mut self, node: &mut Node) {
+        self.count_marks(node);
+        if core::mem::take(&mut self.has_news) && self.requests.wants_all.load(Relaxed) {
+            self.requests.before_arrivals.store(self.requests.ask_in_round(), SeqCst);
+        }
+    }
+
+    fn count_marks(&mut self, node: &mut Node) {
+        let marked = node.take_mark_count();
+        self.marked += marked;
+        self.has_news |= marked > 0;
+    }
+
     /// Whether a request has not been answered by a last batch yet.
     pub(crate) fn is_asked(&self) -> bool {
         self.requests.last.load(SeqCst) != self.answered || !self.was_last
@@ -197,7 +224,8 @@ impl FeedWriter {
     /// Copies some changes into the batch, if the thread has lent one, and returns it if it is full or complete. Call this
     /// once in each round. Returns whether work is left for which the thread will not wake the loop.
     pub(crate) fn send(&mut self, now: impl FnOnce() -> Instant, node: &mut Node) -> bool {
-        let marked = node.take_mark_count();
+        self.count_marks(node);
+        let marked = core::mem::take(&mut self.marked);
         let request = self.requests.last.load(SeqCst);
         if request == 0 || node.is_amid_write() {
             return false;

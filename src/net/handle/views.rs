@@ -19,9 +19,9 @@ use crate::types::{Class, MergeRule, Refusal};
 impl Handle {
     /// Returns the usable members with their tags and attributes, and the shared keys, as one consistent value.
     ///
-    /// This copies nothing. The view shows the program's writes so far, and the members in the [events](Handle::next) that it
-    /// has read. A thread of its own builds the views, so the first call after such an event, or after a series of writes,
-    /// waits a moment. If the event loop hangs, that call returns the last view after a second.
+    /// This copies nothing. The view shows the program's writes so far, the members in the [events](Handle::next) that it
+    /// has read, and the keys that have arrived before its last rumor, question or answer. A thread of its own builds the views,
+    /// so the first call after such an item, or after a series of writes, may wait a moment. If the event loop hangs, that call returns the last view after a second.
     #[must_use]
     pub fn view(&self) -> View {
         self.0.viewer.view()

@@ -39,6 +39,8 @@ pub(crate) struct Viewer {
     known: AtomicU64,
     /// The value of `known` for which a reader has waited.
     shown: AtomicU64,
+    /// The last [request of the event loop](Requests::before_arrivals) for which a reader has waited.
+    awaited: AtomicU64,
 }
 
 impl Viewer {
@@ -55,6 +57,7 @@ impl Viewer {
             // The first reader waits until the thread has copied the keys.
             known: AtomicU64::new(1),
             shown: AtomicU64::new(0),
+            awaited: AtomicU64::new(0),
         }
     }
 
@@ -103,6 +106,11 @@ impl Viewer {
             self.catch_up();
             self.shown.fetch_max(known, SeqCst);
         }
+        let request = self.common.feed.requests.before_arrivals();
+        if self.awaited.load(SeqCst) < request {
+            self.wait_for(request);
+            self.awaited.fetch_max(request, SeqCst);
+        }
     }
 
     /// Lets the last view show the writes of the program, since the node is about to end.
@@ -149,7 +157,12 @@ impl Viewer {
 
     /// Waits until views have answered a request. Gives up if the event loop hangs.
     pub(crate) fn wait_for(&self, request: u64) {
-        self.common.shared.while_running(|timeout| self.common.published.wait_for(request, timeout).then_some(()));
+        self.common.shared.while_running(|timeout| self.shows(request, timeout).then_some(()));
+    }
+
+    /// Whether views answer a request within `timeout`.
+    pub(crate) fn shows(&self, request: u64, timeout: Duration) -> bool {
+        self.common.published.wait_for(request, timeout)
     }
 
     /// Like [`Viewer::catch_up`], but waits for at most `timeout`.

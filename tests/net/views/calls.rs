@@ -427,3 +427,15 @@ fn many_keys_are_read_in_few_calls_as_they_are_one_by_one() {
     assert_eq!(read.iter().flatten().count(), 271);
     assert!(calls <= 8, "{calls}");
 }
+
+#[test]
+fn a_view_shows_the_keys_that_came_before_an_item() {
+    let network = Network::new();
+    let [a, b] = with_views(&network, ["a", "b"]);
+    b.watch_key(b"config").expect("room");
+    for version in 0..100 {
+        a.set("config", version.to_string()).expect("room");
+        assert!(b.next_change(PATIENCE).is_some());
+        assert_eq!(b.get("config").and_then(|value| value.parse()), Some(version));
+    }
+}

@@ -50,6 +50,7 @@ impl Endpoint {
         // must find the member in that copy, and the reader of `Joined` may publish at once.
         self.publish_members();
         self.shared.vitals.store_phase(self.node.phase());
+        self.views.precede_arrival(&mut self.node);
         self.queue_event(now, first);
         while let Some(event) = self.node.poll_queued_event() {
             self.queue_event(now, event);
@@ -68,6 +69,7 @@ impl Endpoint {
     /// Takes up to `count` of the deliveries that wait in the node.
     pub(super) fn take_deliveries(&mut self, now: Instant, count: usize) {
         self.publish_members();
+        self.views.precede_arrival(&mut self.node);
         for _ in 0..count {
             match self.node.poll_waiting_delivery() {
                 Some(Event::Resync { lost }) => {

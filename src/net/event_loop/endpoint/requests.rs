@@ -86,7 +86,8 @@ impl Endpoint {
     pub(super) fn report_questions(&mut self, now: Instant, buffers: &mut Buffers) {
         self.node.continue_listing_after_leave();
         // The last outcomes of a node that has left wait for each other, since few batches may be left for them.
-        while !self.node.is_listing_after_leave() && self.questions.report_events(now, &mut self.node) {
+        while !self.node.is_listing_after_leave() && self.questions.report_events(now, &mut self.node, &mut self.views)
+        {
             self.take_output(now, buffers);
         }
         self.pending.work |= self.node.is_listing_after_leave();
