@@ -37,10 +37,10 @@ def start(
 ) -> Node:
     """Runs a private agent, which ends when the node is closed or the program ends.
 
-    `name` must be unique in the cluster. `seeds` are the `HOST` or `HOST:PORT` of members. With seeds, the call returns
-    when the agent has joined and holds the shared keys. Without any, it founds a cluster and returns at once, so a
-    restarted node is alone and lacks the shared keys until its former cluster finds it. To avoid that, give all nodes
-    the same two or more seeds. Each then waits for another node, so start the first ones at the same time.
+    `name` must be unique in the cluster. `seeds` are the `HOST` or `HOST:PORT` of members. The call returns when the
+    agent has joined and holds the shared keys. Without seeds, it founds a cluster, unless a former one finds it within
+    about a second. A restarted node may then be alone, and lack the shared keys. To avoid that, give all nodes the same
+    two or more seeds. Each then waits for another node, so start the first ones at the same time.
 
     Without `key_file`, the node encrypts with the user's default key, `~/.config/bruit/cluster.key`. It makes that file
     if all its seeds are on loopback; other hosts need a copy. With `unsealed`, it has no key, and anybody can join.
