@@ -1,6 +1,7 @@
 //! Keys that all members share and may write.
 
 use std::ffi::{c_char, c_int, c_void};
+use std::fmt::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use engine::net::Merged;
@@ -106,6 +107,19 @@ fn in_conflict(key: &str) -> bruit_status {
     fail(BRUIT_CONFLICT, format_args!("the key {key:?} has several values; write it again to settle that"))
 }
 
+/// Stores a value, but not the elements of a set.
+fn put_value(key: &str, value: SharedValue<'_>, room: &mut Room) -> Result<(), bruit_status> {
+    match value {
+        SharedValue::Absent => return Err(absent(key)),
+        SharedValue::Bytes(bytes) => room.put(bytes),
+        // Writing to a `Room` never fails.
+        SharedValue::Number(number) => _ = write!(room, "{number}"),
+        SharedValue::Set => {}
+        SharedValue::Conflict => return Err(in_conflict(key)),
+    }
+    Ok(())
+}
+
 fn put_element(element: &[u8], room: &mut Room) {
     // An element has at most 255 bytes.
     room.put(&[element.len() as u8]);
@@ -165,13 +179,15 @@ pub unsafe extern "C" fn bruit_get(
     status(|| {
         // SAFETY: the caller passes null or a node, a string, and null or a buffer of this size.
         let (node, key, mut room) = unsafe { (value("the node", node)?, text("the key", key)?, Room::new(data, size)) };
-        let found = node.handle.shared(key.as_bytes()).map_err(not_done)?;
-        match found.map_or(Merged::Absent, |found| found.value) {
-            Merged::Absent => return Err(absent(key)),
-            Merged::Bytes(bytes) => room.put(&bytes),
-            Merged::Number(number) => room.put(number.to_string().as_bytes()),
-            Merged::Set(elements) => elements.iter().for_each(|element| put_element(element, &mut room)),
-            Merged::Conflict => return Err(in_conflict(key)),
+        match node.handle.read_plain(key.as_bytes(), |value| put_value(key, value, &mut room)).map_err(not_done)? {
+            Some(result) => result?,
+            None => match node.handle.shared(key.as_bytes()).map_err(not_done)?.map_or(Merged::Absent, |it| it.value) {
+                Merged::Absent => put_value(key, SharedValue::Absent, &mut room)?,
+                Merged::Bytes(bytes) => put_value(key, SharedValue::Bytes(&bytes), &mut room)?,
+                Merged::Number(number) => put_value(key, SharedValue::Number(number), &mut room)?,
+                Merged::Set(elements) => elements.iter().for_each(|element| put_element(element, &mut room)),
+                Merged::Conflict => put_value(key, SharedValue::Conflict, &mut room)?,
+            },
         }
         // SAFETY: the pointer is null or valid for writes.
         unsafe { finish(room, len) }
@@ -222,24 +238,16 @@ pub unsafe extern "C" fn bruit_core_get(
     // valid for writes.
     status(|| unsafe {
         let (key, mut room) = (text("the key", key)?, Room::new(data, size));
-        with(core, 0, |node, _, _| put_value(node, key, &mut room))?;
+        with(core, 0, |node, _, _| put_from_core(node, key, &mut room))?;
         finish(room, len)
     })
 }
 
-fn put_value(node: &Node, key: &str, room: &mut Room) -> Result<(), bruit_status> {
-    use std::fmt::Write;
-
+fn put_from_core(node: &Node, key: &str, room: &mut Room) -> Result<(), bruit_status> {
     node.check_ready().map_err(refused)?;
     match node.shared(key.as_bytes()).map_or(SharedValue::Absent, |(_, value)| value) {
-        SharedValue::Absent => return Err(absent(key)),
-        SharedValue::Bytes(bytes) => room.put(bytes),
-        SharedValue::Number(number) => {
-            // Writing to a `Room` never fails: text that does not fit is cut off.
-            let _ = write!(room, "{number}");
-        }
         SharedValue::Set => for_each_distinct(|| node.shared_elements(key.as_bytes()), |it| put_element(it, room)),
-        SharedValue::Conflict => return Err(in_conflict(key)),
+        value => put_value(key, value, room)?,
     }
     Ok(())
 }

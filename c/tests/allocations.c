@@ -36,8 +36,19 @@ int __wrap_posix_memalign(void **at, size_t alignment, size_t size) {
     return __real_posix_memalign(at, alignment, size);
 }
 
+/* Adds to a counter, and reads it. The first time, the calls allocate the memory that later ones use. */
+static void add_and_get(const bruit_node *node) {
+    char sum[24];
+    if (bruit_write(node, "hits", BRUIT_OP_ADD, BRUIT_RULE_KEEP, "1", 1) != BRUIT_OK ||
+        bruit_get(node, "hits", sum, sizeof sum, NULL) != BRUIT_OK) {
+        fprintf(stderr, "%s\n", bruit_error());
+        exit(4);
+    }
+}
+
 bruit_node *__wrap_bruit_start(const bruit_config *config) {
     bruit_node *node = __real_bruit_start(config);
+    add_and_get(node);
     free(malloc(1));
     int before = count;
     running = 1;
@@ -47,6 +58,7 @@ bruit_node *__wrap_bruit_start(const bruit_config *config) {
         exit(3);
     }
     count = 0;
+    add_and_get(node);
     return node;
 }
 

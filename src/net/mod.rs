@@ -72,7 +72,7 @@ pub use handle::{
     RumorReader, Shutdown,
 };
 #[doc(hidden)]
-pub use handle::{KeyOp, KeyWrite, Tap, Waiter};
+pub use handle::{KeyOp, KeyWrite, PendingWrite, Tap, Waiter};
 pub use options::{BATCH_MAX, Dscp, DscpError, Options};
 pub use scheduling::Scheduling;
 pub use system::address::{default_bind, reaches, source_towards};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::MergeRule;
-use bruit::net::{CommandError, Handle, View, ViewValue};
+use bruit::net::{CommandError, Handle, PendingWrite, View, ViewValue};
+use bruit::{MergeRule, SharedOp};
 
 use crate::Node;
 use crate::views::{Views, Watch};
@@ -74,6 +74,9 @@ impl Node {
     /// # Errors
     /// As [`Handle::set`].
     pub async fn set(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), CommandError> {
+        if let Some(write) = self.begin_write(key.as_ref(), SharedOp::Set(value.as_ref())) {
+            return self.writes.finish(write).await;
+        }
         let (key, value) = (key.as_ref().to_vec(), value.as_ref().to_vec());
         self.call_in_order(move |node| node.set(key, value)).await
     }
@@ -104,6 +107,9 @@ impl Node {
     /// # Errors
     /// As [`Handle::unset`].
     pub async fn unset(&self, key: impl AsRef<[u8]>) -> Result<(), CommandError> {
+        if let Some(write) = self.begin_write(key.as_ref(), SharedOp::Unset) {
+            return self.writes.finish(write).await;
+        }
         let key = key.as_ref().to_vec();
         self.call_in_order(move |node| node.unset(key)).await
     }
@@ -113,6 +119,9 @@ impl Node {
     /// # Errors
     /// As [`Handle::add`].
     pub async fn add(&self, key: impl AsRef<[u8]>, amount: i64) -> Result<(), CommandError> {
+        if let Some(write) = self.begin_write(key.as_ref(), SharedOp::Add(amount)) {
+            return self.writes.finish(write).await;
+        }
         let key = key.as_ref().to_vec();
         self.call_in_order(move |node| node.add(key, amount)).await
     }
@@ -122,6 +131,9 @@ impl Node {
     /// # Errors
     /// As [`Handle::insert`].
     pub async fn insert(&self, key: impl AsRef<[u8]>, element: impl AsRef<[u8]>) -> Result<(), CommandError> {
+        if let Some(write) = self.begin_write(key.as_ref(), SharedOp::Insert(element.as_ref())) {
+            return self.writes.finish(write).await;
+        }
         let (key, element) = (key.as_ref().to_vec(), element.as_ref().to_vec());
         self.call_in_order(move |node| node.insert(key, element)).await
     }
@@ -141,5 +153,10 @@ impl Node {
     /// As [`Handle::announce_departure`].
     pub async fn announce_departure(&self) -> Result<(), CommandError> {
         self.call_in_order(Handle::announce_departure).await
+    }
+
+    /// Queues a write for the event loop, unless it would have to wait, or would overtake an earlier one.
+    fn begin_write(&self, key: &[u8], op: SharedOp<'_>) -> Option<PendingWrite> {
+        if self.writes.is_idle() { self.handle.begin_write(key, op) } else { None }
     }
 }

@@ -220,7 +220,7 @@ impl Node {
     /// # Errors
     /// As [`Handle::force_voters_gone`].
     pub async fn force_voters_gone(&self) -> Result<u32, CommandError> {
-        self.call(Handle::force_voters_gone).await
+        self.call_in_order(Handle::force_voters_gone).await
     }
 
     /// Returns all members that the node knows, itself included. Takes no lock and does not wait.
@@ -268,7 +268,8 @@ impl Node {
         class: Class,
         payload: impl AsRef<[u8]>,
     ) -> Result<RumorId, CommandError> {
-        if self.writes.is_idle() && self.handle.phase() == Phase::Joined {
+        let follows_write = self.writes.has_polled();
+        if !follows_write && self.writes.is_idle() && self.handle.phase() == Phase::Joined {
             let result = self.handle.try_publish(topic, class, payload.as_ref());
             if result != Err(CommandError::QueueFull) {
                 // Let other tasks run from time to time.
@@ -277,7 +278,13 @@ impl Node {
             }
         }
         let payload = payload.as_ref().to_vec();
-        self.call_in_order(move |node| node.publish(topic, class, &payload)).await
+        let publish = move |node: &Handle| {
+            if follows_write {
+                node.wait_for_writes()?;
+            }
+            node.publish(topic, class, &payload)
+        };
+        self.call_in_order(publish).await
     }
 
     /// Subscribes to the rumors of a topic, or of all topics with `None`. [`Node::next`] returns them.
@@ -285,7 +292,7 @@ impl Node {
     /// # Errors
     /// As [`Handle::subscribe`].
     pub async fn subscribe(&self, topic: Option<Topic>, order: Order) -> Result<(), CommandError> {
-        self.call(move |node| node.subscribe(topic, order)).await
+        self.call_in_order(move |node| node.subscribe(topic, order)).await
     }
 
     /// Calls the handle, for everything that this type has no method for, such as tags and surveys. Such a call waits

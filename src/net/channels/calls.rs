@@ -67,6 +67,13 @@ pub(crate) struct Call<J: ?Sized = dyn AnyJob> {
     job: Mutex<J>,
 }
 
+impl<J> Call<J> {
+    /// Takes the answer, if it has come. Returns whether it has.
+    pub(crate) fn take_answer(&self) -> bool {
+        self.answered.try_take().is_ok()
+    }
+}
+
 impl Call {
     /// Takes a step, and returns whether it was the last. The caller learns of that only by [`Call::answer`].
     pub(crate) fn run(&self, turn: &mut Turn<'_>) -> bool {
@@ -91,6 +98,15 @@ fn locked<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Calls of one kind that have returned. Their memory serves the next ones.
 pub(crate) struct Spares<J>(Mutex<Vec<Arc<Call<J>>>>);
+
+impl<J> Spares<J> {
+    /// Lets `take` read the result of a call that has been answered, and keeps the call as a spare.
+    pub(crate) fn take_back<R>(&self, call: Arc<Call<J>>, take: impl FnOnce(&J) -> R) -> R {
+        let result = take(&locked(&call.job));
+        locked(&self.0).push(call);
+        result
+    }
+}
 
 impl<J> Default for Spares<J> {
     fn default() -> Self {
@@ -177,6 +193,18 @@ impl Caller {
         fill: impl FnOnce(&mut J),
         take: impl FnOnce(&J) -> R,
     ) -> Result<R, CommandError> {
+        let call = self.prepare(spares, fill);
+        // After an error the loop may still run the call, so it does not become a spare.
+        self.send_and_wait(&(Arc::clone(&call) as _))?;
+        Ok(spares.take_back(call, take))
+    }
+
+    /// Returns a spare call or a new one, after `fill` has given it its arguments.
+    pub(crate) fn prepare<J: AnyJob + Default + 'static>(
+        &self,
+        spares: &Spares<J>,
+        fill: impl FnOnce(&mut J),
+    ) -> Arc<Call<J>> {
         let spare = locked(&spares.0).pop();
         let call = spare.unwrap_or_else(|| {
             let call = Arc::new(Call { answered: Mailbox::new(1), job: ready_mutex(J::default()) });
@@ -184,11 +212,12 @@ impl Caller {
             call
         });
         fill(&mut locked(&call.job));
-        // After an error the loop may still run the call, so it does not become a spare.
-        self.send_and_wait(&(Arc::clone(&call) as _))?;
-        let result = take(&locked(&call.job));
-        locked(&spares.0).push(call);
-        Ok(result)
+        call
+    }
+
+    /// Queues a call if there is room. Returns whether it has.
+    pub(crate) fn try_send(&self, call: Arc<Call>) -> bool {
+        self.calls.push(|_| call).inspect(|_| self.shared.wake()).is_ok()
     }
 
     /// Like [`Caller::call`], for work that the node may refuse.
@@ -198,6 +227,11 @@ impl Caller {
 
     fn send_and_wait(&self, call: &Arc<Call>) -> Result<(), CommandError> {
         self.shared.send(&self.calls, call)?;
+        self.wait(call)
+    }
+
+    /// Waits for the answer to a call that is queued.
+    pub(crate) fn wait<J: ?Sized>(&self, call: &Call<J>) -> Result<(), CommandError> {
         loop {
             let steps = self.steps.load(Relaxed);
             match self.shared.receive(&call.answered) {

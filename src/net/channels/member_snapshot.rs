@@ -335,7 +335,7 @@ fn decode<'t>(record: &[u64], texts: &'t mut [u8; TEXT_MAX]) -> Option<MemberVie
 }
 
 /// Copies a member for a reader.
-fn owned(view: &MemberView<'_>) -> Option<Member> {
+pub(crate) fn owned(view: &MemberView<'_>) -> Option<Member> {
     Some(Member {
         name: Name::new(view.name)?,
         id: view.id,

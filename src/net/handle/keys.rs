@@ -9,7 +9,9 @@ use crate::events::StateRef;
 use crate::net::channels::calls::{AnyJob, Turn};
 use crate::net::channels::view_feed::Requests;
 use crate::net::error::CommandError;
+use crate::net::system::clock::wall_ms;
 use crate::net::values::{Change, SharedKey, Suspicion, Value, Zone};
+use crate::net::view::viewer::Viewer;
 use crate::net::wakeups::reader_backoff::take_within;
 use crate::node::Input;
 use crate::state::{SharedOp, SharedWrite, Write};
@@ -26,7 +28,7 @@ impl Handle {
     pub fn write(&self, write: &Write<'_>) -> Result<(), CommandError> {
         let Write { key, value, class, durable, ttl } = *write;
         let (key, value) = (key.to_vec(), value.map(<[u8]>::to_vec));
-        let wall_ms = crate::net::system::clock::wall_ms();
+        let wall_ms = wall_ms();
         self.0.viewer.write_by(write.key, || {
             self.0.state.request(move |turn| {
                 turn.node.set_wall_clock(wall_ms);
@@ -60,24 +62,13 @@ impl Handle {
         is_beside: bool,
     ) -> Result<(), CommandError> {
         self.let_get_ready();
-        let host_ms = crate::net::system::clock::wall_ms();
-        let wall_ms = if write.wall_ms == 0 { host_ms } else { write.wall_ms };
-        let fill = |job: &mut SharedJob| {
-            write.key.clone_into(&mut job.key);
-            let op = replace_bytes(write.op, |bytes| {
-                bytes.clone_into(&mut job.bytes);
-                &[]
-            });
-            job.write = Some(SharedWrite { key: &[], op, rule: write.rule, class: write.class, wall_ms });
-            (job.ttl, job.is_beside, job.host_ms) = (ttl, is_beside, host_ms);
-            job.views = self.0.viewer.requests_for_write(write.key);
-        };
-        let (done, request) = self.0.state.call_reusing(&self.0.shared_jobs, fill, |job| (job.done, job.request))?;
+        let fill = |job: &mut SharedJob| job.fill(&self.0.viewer, write, ttl, is_beside);
+        let (done, request) = self.0.state.call_reusing(&self.0.shared_jobs, fill, SharedJob::outcome)?;
         request.map_or_else(|| self.0.viewer.note_change(), |request| self.0.viewer.wait_for(request));
         match (done, write.op) {
-            (None, SharedOp::Remove(element)) => self
-                .remove_in_steps(&SharedWrite { wall_ms, ..*write }, element)
-                .inspect(|()| self.0.viewer.show_write()),
+            (None, SharedOp::Remove(element)) => {
+                self.remove_in_steps(&dated(write, wall_ms()), element).inspect(|()| self.0.viewer.show_write())
+            }
             (done, _) => done.unwrap_or(Ok(())).map_err(CommandError::Refused),
         }
     }
@@ -263,6 +254,30 @@ pub(super) struct SharedJob {
     /// The requests for views, if the writer waits for a view, and the number of its request.
     views: Option<Arc<Requests>>,
     request: Option<u64>,
+}
+
+impl SharedJob {
+    pub(super) fn fill(&mut self, viewer: &Viewer, write: &SharedWrite<'_>, ttl: Option<Span>, is_beside: bool) {
+        (self.ttl, self.is_beside, self.host_ms) = (ttl, is_beside, wall_ms());
+        write.key.clone_into(&mut self.key);
+        let op = replace_bytes(write.op, |bytes| {
+            bytes.clone_into(&mut self.bytes);
+            &[]
+        });
+        let SharedWrite { rule, class, wall_ms, .. } = dated(write, self.host_ms);
+        self.write = Some(SharedWrite { key: &[], op, rule, class, wall_ms });
+        self.views = viewer.requests_for_write(write.key);
+    }
+
+    /// Returns the result, and the request for the view that shows the write.
+    pub(super) const fn outcome(&self) -> (Option<Result<(), Refusal>>, Option<u64>) {
+        (self.done, self.request)
+    }
+}
+
+/// Returns the write with the time `host_ms`, unless it has a wall time.
+const fn dated<'a>(write: &SharedWrite<'a>, host_ms: u64) -> SharedWrite<'a> {
+    SharedWrite { wall_ms: if write.wall_ms == 0 { host_ms } else { write.wall_ms }, ..*write }
 }
 
 impl AnyJob for SharedJob {

@@ -27,6 +27,16 @@ impl Handle {
         members
     }
 
+    /// Like [`Handle::members`], but copies only those for which `is_wanted` holds.
+    #[doc(hidden)]
+    pub fn members_among(&self, is_wanted: impl Fn(NodeId) -> bool) -> Vec<Member> {
+        let mut members = Vec::new();
+        self.visit_members(|member| {
+            members.extend(is_wanted(member.id).then(|| member_snapshot::owned(member)).flatten())
+        });
+        members
+    }
+
     /// Calls `visit` with every member in the table, this node included, in no particular order. Unlike
     /// [`Handle::members`], this allocates no memory. Each record is consistent in itself, but the records may be from
     /// slightly different moments.

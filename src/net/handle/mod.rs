@@ -18,6 +18,7 @@ mod keyring;
 mod monitoring;
 
 mod keys;
+mod pending_write;
 mod reads;
 mod shared_reads;
 mod shared_writes;
@@ -46,6 +47,7 @@ use self::keyring::OwnKeys;
 pub use self::keyring::{ClusterKeys, ClusterKeysError, KeyReport, KeyringChange, MemberKeys};
 pub use self::lifecycle::Shutdown;
 pub use self::monitoring::Tap;
+pub use self::pending_write::PendingWrite;
 use self::questions::Desk;
 pub use self::questions::{Answers, Asked, Questions};
 pub use self::rumors::RumorReader;
@@ -109,6 +111,7 @@ pub(crate) struct Inner {
     /// Makes the calls that read the node or write keys. They have their own queue, so that many of them delay no command.
     pub state: Caller,
     shared_jobs: Spares<keys::SharedJob>,
+    value_jobs: Spares<shared_reads::ValueJob>,
     pub changes: Receiver<Change>,
     pub events: Receiver<Event>,
     pub notices: Receiver<Notice>,
@@ -204,6 +207,7 @@ impl Handle {
             commands,
             state,
             shared_jobs: Spares::default(),
+            value_jobs: Spares::default(),
             changes,
             events,
             notices,

@@ -4,19 +4,20 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 
-use super::Inner;
+use super::{Handle, Inner};
 use crate::bounded::{EntrySlot, SlotSet};
 use crate::events::Key;
-use crate::net::channels::calls::{Copies, ROOM, Turn};
+use crate::net::channels::calls::{AnyJob, Copies, ROOM, Turn};
 use crate::net::error::CommandError;
 use crate::net::values::{Contributed, Merged, SharedKey};
 use crate::net::view::merge::Merge;
 use crate::node::Node;
-use crate::state::SharedContribution;
 use crate::state::encoding::Dot;
 use crate::state::shared::values::Share;
 use crate::state::store::{KeyChanges, KeyWalk, Store};
+use crate::state::{SharedContribution, SharedValue};
 use crate::types::{Class, MergeRule};
+use crate::wire::KEY_MAX;
 
 /// The number of entries that a step copies, if each has many elements.
 const COSTLY_PER_STEP: usize = 8;
@@ -36,6 +37,59 @@ enum Item {
     Share(Share),
     /// An element or the value of the share.
     Bytes,
+}
+
+/// The read of a plain value or a counter, in memory that serves the next read too.
+pub(super) struct ValueJob {
+    key: Vec<u8>,
+    bytes: Vec<u8>,
+    /// The value without its bytes. `None` if the key is too large for one step.
+    found: Option<SharedValue<'static>>,
+}
+
+impl Default for ValueJob {
+    fn default() -> Self {
+        Self { key: Vec::with_capacity(KEY_MAX), bytes: Vec::with_capacity(ROOM), found: None }
+    }
+}
+
+impl AnyJob for ValueJob {
+    fn run(&mut self, turn: &mut Turn<'_>) -> bool {
+        let Self { key, bytes, found } = self;
+        let is_small = !is_large(turn.node, key) && !turn.node.has_set(key);
+        *found = is_small.then(|| match turn.node.shared(key).map_or(SharedValue::Absent, |(_, value)| value) {
+            SharedValue::Bytes(value) => {
+                value.clone_into(bytes);
+                SharedValue::Bytes(&[])
+            }
+            SharedValue::Absent => SharedValue::Absent,
+            SharedValue::Number(number) => SharedValue::Number(number),
+            SharedValue::Set => SharedValue::Set,
+            SharedValue::Conflict => SharedValue::Conflict,
+        });
+        true
+    }
+}
+
+impl Handle {
+    /// Passes the value of a shared key to `read`, without an allocation and without views. Returns `None` for a set and for
+    /// a key with many writers, which need [`Handle::shared`].
+    ///
+    /// # Errors
+    /// As [`Handle::shared`].
+    #[doc(hidden)]
+    pub fn read_plain<R>(
+        &self,
+        key: &[u8],
+        read: impl FnOnce(SharedValue<'_>) -> R,
+    ) -> Result<Option<R>, CommandError> {
+        self.check_ready()?;
+        let take = |job: &ValueJob| match job.found? {
+            SharedValue::Bytes(_) => Some(read(SharedValue::Bytes(&job.bytes))),
+            other => Some(read(other)),
+        };
+        self.0.state.call_reusing(&self.0.value_jobs, |job| key.clone_into(&mut job.key), take)
+    }
 }
 
 /// Whether a read of a shared key takes several steps.

@@ -35,14 +35,14 @@ pub fn get(replica: &Replica, asked: &asked::Named) -> Result<Got, Failure> {
             other => convert::refused(other),
         })?;
     }
+    if !asked.mine && asked.of.is_none() {
+        let key = shared_key_with_ages(&replica.handle, &name)?;
+        return key.map(|key| Got { schema: 1, key }).ok_or_else(|| missing(&Roster::default(), asked, &name));
+    }
     let roster = Roster::now(&replica.handle);
-    let found = match owner(replica, &roster, asked)? {
-        Some(owner) => {
-            let value = replica.handle.value(owner, &name).map_err(convert::refused)?;
-            value.filter(|value| !value.shared).map(|value| attribute(&roster, value))
-        }
-        None => shared_key_with_ages(&replica.handle, &roster, &name)?,
-    };
+    let value = owner(replica, &roster, asked)?.map(|owner| replica.handle.value(owner, &name));
+    let value = value.transpose().map_err(convert::refused)?.flatten();
+    let found = value.filter(|value| !value.shared).map(|value| attribute(&roster, value));
     found.map(|key| Got { schema: 1, key }).ok_or_else(|| missing(&roster, asked, &name))
 }
 
@@ -211,9 +211,11 @@ pub fn conflicts(replica: &Replica) -> Result<Listing<'_>, Failure> {
     Ok(Listing { is_of_conflicts: true, rest: rivals.flatten().cloned().collect::<Vec<_>>().into_iter(), ..all })
 }
 
-fn shared_key_with_ages(handle: &Handle, roster: &Roster, key: &[u8]) -> Result<Option<Key>, Failure> {
+fn shared_key_with_ages(handle: &Handle, key: &[u8]) -> Result<Option<Key>, Failure> {
     let found = handle.shared_with_writes(key).map_err(convert::refused)?;
-    Ok(found.and_then(|(found, writes)| merged(roster, key, found, &writes)))
+    let Some((found, writes)) = found else { return Ok(None) };
+    let writers = found.contributions.iter().map(|held| held.stamp.owner).collect();
+    Ok(merged(&Roster::among(handle, &writers), key, found, &writes))
 }
 
 /// Whether a shared key has a value that no write has overwritten. A later unset with the rule `latest` may hide it.

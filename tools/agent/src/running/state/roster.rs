@@ -1,16 +1,27 @@
 //! A copy of the member list at one moment, in which members can be found by id or name.
 
 use crate::terminal::failure::{Code, Failure};
+use std::collections::BTreeSet;
+
 use bruit::NodeId;
 use bruit::net::{Handle, Member};
 
 /// The members, sorted by id.
+#[derive(Default)]
 pub struct Roster(Vec<Member>);
 
 impl Roster {
     /// Reads the members from the node.
     pub fn now(handle: &Handle) -> Self {
-        let mut members = handle.members();
+        Self::of(handle.members())
+    }
+
+    /// Reads only these members.
+    pub fn among(handle: &Handle, ids: &BTreeSet<NodeId>) -> Self {
+        Self::of(handle.members_among(|id| ids.contains(&id)))
+    }
+
+    fn of(mut members: Vec<Member>) -> Self {
         members.sort_unstable_by_key(|member| member.id);
         Self(members)
     }
