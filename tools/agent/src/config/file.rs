@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::input::{Input, is_pipe};
-use crate::terminal::output::count;
-use crate::terminal::text;
 use toml::de::{DeTable, DeValue, Error};
 
 use super::keys::{KEYS, Key};
 use super::nearest;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::input::{Input, is_pipe};
+use crate::terminal::output::count;
+use crate::terminal::text;
 
 /// The most mistakes to report. A file that is no configuration at all has a mistake on each line.
 const MISTAKES_MAX: usize = 20;

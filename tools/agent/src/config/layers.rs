@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
+use bruit::{Name, Profile};
+
+use super::{KEYS, Key, Settings, check, file, nearest, slips};
 use crate::terminal::failure::{Code, Failure};
 use crate::terminal::screen::printable;
 use crate::terminal::secrets::hidden;
 use crate::terminal::slip::cleaned_path;
-use bruit::{Name, Profile};
-
-use super::{KEYS, Key, Settings, check, file, nearest, slips};
 
 /// The place where the value of a configuration key was set, such as a flag or a line of the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::{Dscp, Loops, Options, Scheduling};
 use bruit::{Config, ConfigError, FastSuspicion, Limits, Params, Voters};
 
 use super::{
     AgentProfile, DEFAULT_PORT, HttpAddr, KEYS, LogFormat, MinorityWrites, Setting as _, ZoneSettings, key_value,
 };
+use crate::terminal::failure::{Code, Failure};
 
 /// The label of the cluster if the configuration has none.
 pub const DEFAULT_CLUSTER: &str = "default";

@@ -6,9 +6,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::terminal::slip::{Slip, cleaned, cleaned_path, missing_part, unquoted};
-
 use super::{Key, Origin, Resolved, Setting};
+use crate::terminal::slip::{Slip, cleaned, cleaned_path, missing_part, unquoted};
 
 /// Returns the text that the variable of a key stands for.
 pub fn meant<'a>(key: &Key, value: &'a str) -> &'a str {

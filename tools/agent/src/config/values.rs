@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::terminal::slip::unquoted;
 use bruit::net::{Dscp, Loops};
 use bruit::{Mode, Rule, RumorStart, Sends};
 use toml::de::DeValue;
 
 use super::address::{DEFAULT_PORT, HttpAddr, socket_addr};
 use super::profile::AgentProfile;
+use crate::terminal::slip::unquoted;
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

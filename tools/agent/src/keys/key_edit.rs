@@ -6,13 +6,13 @@ use std::fs::{self, Metadata};
 use std::io::{self, Write};
 use std::path::Path;
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::input::is_pipe;
 use bruit::seal::{Key, KeyId};
 use zeroize::Zeroizing;
 
 use super::key_file::{is_default, is_in_secret, parse, read_text, shared_by_clusters};
 use super::private_file;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::input::is_pipe;
 
 /// Changes a key file. Adds the keys in the text `added`, moves the
 /// key `first` to the beginning, and removes the keys in `removed`. The new file replaces the old one in one step, and

@@ -4,13 +4,13 @@ use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::{output, slip};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::request::{Refused, Request};
 use super::sockets::{self, Stream, service};
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::{output, slip};
 
 /// Which agent to talk to.
 #[derive(Debug, clap::Args)]

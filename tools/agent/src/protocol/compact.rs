@@ -9,10 +9,10 @@
 //!   3 published     u64 first sequence | u32 count
 //! ```
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::{Class, NodeId, RumorId, Topic};
 
 use super::request::REQUEST_MAX;
+use crate::terminal::failure::{Code, Failure};
 
 const DOCUMENT: u8 = 0;
 const RUMOR: u8 = 1;

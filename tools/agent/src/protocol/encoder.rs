@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::time::SystemTime;
 
-use crate::terminal::output;
 use bruit::net::{Delivery, Rumor};
 use bruit::{Event, NodeId, Topic};
 use serde_json::Value;
@@ -15,6 +14,7 @@ use super::framing::append_json;
 use super::hex::append_hex;
 use super::names::Names;
 use super::request::Framing;
+use crate::terminal::output;
 
 /// Keeps the parts that successive rumors of one origin and topic have in common.
 #[derive(Debug, Default)]

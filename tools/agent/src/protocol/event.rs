@@ -2,12 +2,12 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::terminal::shell;
 use bruit::{Event, JoinRefusal, MemberRef};
 use serde_json::Value;
 
 use super::state::spelling::{said, spelled};
 use super::view::Pairs;
+use crate::terminal::shell;
 
 /// The event in the last line of a subscription, if the node has left the cluster.
 pub const ENDED: &str = "ended";

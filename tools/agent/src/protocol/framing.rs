@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::io::{BufRead, BufReader, ErrorKind, Read};
 
-use crate::config::RumorClass;
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
 use bruit::Class;
 use serde::{Deserialize, Serialize};
 
 use super::hex::parse_hex;
 use super::request::{NOT_A_REQUEST, REQUEST_MAX, Refused, Request};
+use crate::config::RumorClass;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
 /// One line from a client.
 #[derive(Debug, PartialEq, Eq)]

@@ -3,9 +3,10 @@
 //! The members exchange only the ids of keys; [`bruit::net::ClusterKeys`] does that. The keys themselves come from a file
 //! on each host.
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::seal::KeyId;
 use serde::{Deserialize, Serialize};
+
+use crate::terminal::failure::{Code, Failure};
 
 /// The prefix of the shared keys that carry the commands of operators.
 pub const WANTED: &str = "bruit.keyring.";

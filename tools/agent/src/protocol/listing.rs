@@ -3,10 +3,10 @@
 use std::fmt;
 use std::io::{BufReader, Read};
 
-use crate::terminal::failure::{Code, Failure};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::state::documents::Key;
+use crate::terminal::failure::{Code, Failure};
 
 /// Calls `each` with the name of the agent and each key of the answer. Returns that name, and whether the agent was ready.
 ///

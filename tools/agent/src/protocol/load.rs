@@ -13,10 +13,11 @@
 
 use std::time::Duration;
 
-use crate::config::RumorClass;
-use crate::terminal::failure::{Code, Failure};
 use bruit::Sketch;
 use serde::{Deserialize, Serialize};
+
+use crate::config::RumorClass;
+use crate::terminal::failure::{Code, Failure};
 
 /// The topic of the rumors that a load test publishes.
 pub const TOPIC: &str = "load";

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
 use super::hex::text_or_hex;
+use crate::terminal::failure::{Code, Failure};
 
 /// A request for the view.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

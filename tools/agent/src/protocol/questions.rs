@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::{QUESTION_PAYLOAD_MAX, QuestionError};
 use serde::{Deserialize, Serialize};
 
 use super::hex::{payload_fields, text_or_hex};
+use crate::terminal::failure::{Code, Failure};
 
 /// The number of questions that a client answers at the same time, unless it asks for another.
 pub const AT_ONCE: u16 = 16;

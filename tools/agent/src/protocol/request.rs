@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::RumorClass;
-use crate::terminal::failure::{Code, Failure};
 use serde::{Deserialize, Serialize};
 
 use super::load::{Publishing, Step};
 use super::state::asked;
 use super::{owners, questions};
+use crate::config::RumorClass;
+use crate::terminal::failure::{Code, Failure};
 
 /// The longest request, in bytes. A value or a payload of 64 KiB fits, even if JSON needs six characters for each byte.
 pub const REQUEST_MAX: u64 = 512 << 10;

@@ -1,8 +1,9 @@
 //! Formats rumors as lines for people.
 
+use serde_json::Value;
+
 use crate::terminal::output::{DIM, DOUBTFUL, PLAIN, Paint, micros};
 use crate::terminal::screen::is_unprintable;
-use serde_json::Value;
 
 /// Turns a document that a subscriber has received into a line for people. A document of an unknown kind stays JSON.
 pub fn line(doc: &Value, paint: Paint) -> String {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::CommandError;
 use bruit::{Phase, Refusal};
 
 use crate::protocol::view::{Fence, Zone};
+use crate::terminal::failure::{Code, Failure};
 
 /// Turns the error of a command that the node has refused into an error message with an exit code.
 pub fn refused(error: CommandError) -> Failure {

@@ -4,12 +4,12 @@ use std::io;
 use std::sync::mpsc::{Sender, SyncSender, sync_channel};
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::Event;
 use bruit::net::seeds::Found;
 
 use crate::protocol::reloaded::Reloaded;
 use crate::protocol::view::Left;
+use crate::terminal::failure::{Code, Failure};
 
 /// A message to the main thread.
 pub enum Message {

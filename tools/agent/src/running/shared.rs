@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
 
-use crate::config::AgentProfile;
 use bruit::net::seeds::Seeds;
 
+use crate::config::AgentProfile;
 use crate::protocol::names::Names;
 use crate::running::clients::quotas::Connections;
 use crate::running::clients::rumor_subscriptions::RumorSubscriptions;

@@ -4,15 +4,16 @@ use std::fs::File;
 use std::io::{Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use crate::decode::dissect::{self, Dissection};
-use crate::decode::input::{self, Datagrams};
-use crate::decode::verify::{Checksum, Known};
 use bruit_agent::keys::key_file;
 use bruit_agent::protocol::view::{Info, Members};
 use bruit_agent::protocol::{Client, Control, Request};
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output::{self, BAD, BOLD, DIM, GOOD, Paint, Table};
 use bruit_agent::terminal::{plain_file, slip};
+
+use crate::decode::dissect::{self, Dissection};
+use crate::decode::input::{self, Datagrams};
+use crate::decode::verify::{Checksum, Known};
 
 /// Dissect datagrams from hexadecimal text (one per line) or a packet capture (pcap or pcapng)
 ///

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::RumorClass;
-use crate::terminal::failure::{Code, Failure};
 use bruit::MergeRule;
 use serde::{Deserialize, Serialize};
 
+use crate::config::RumorClass;
 use crate::protocol::hex::from_hex;
+use crate::terminal::failure::{Code, Failure};
 
 /// The merge rule for concurrent writes of a shared key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]

@@ -4,9 +4,8 @@
 //! it. A backslash is doubled. So different keys never have the same spelling, every spelling can be read back, and
 //! most keys are spelled as they are.
 
-use crate::terminal::screen::is_unprintable;
-
 use crate::protocol::hex::{from_hex, to_hex};
+use crate::terminal::screen::is_unprintable;
 
 /// Returns a key as text, in which control characters, backslashes and bytes that are not UTF-8 are escaped.
 pub fn spelled(key: &[u8]) -> String {

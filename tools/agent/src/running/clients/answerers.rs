@@ -8,13 +8,13 @@ use std::task::{Context, Poll};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::Failure;
 use bruit::net::{Asked, Handle, Questions};
 
 use crate::protocol::event::timestamp;
 use crate::protocol::questions::{Payload, Question};
 use crate::running::convert::millis;
 use crate::running::threads::{locked, no_thread, thread, waker};
+use crate::terminal::failure::Failure;
 
 /// The time for handling a message. Its sender does not wait for that.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(60);

@@ -4,7 +4,6 @@ use std::io::{self, Write};
 use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
-use crate::terminal::output;
 use bruit::Phase;
 use bruit::net::Handle;
 
@@ -12,6 +11,7 @@ use crate::protocol::encoder::write_document;
 use crate::protocol::sockets::Stream;
 use crate::protocol::{Framing, event};
 use crate::running::threads::locked;
+use crate::terminal::output;
 
 /// Counts the subscriptions that have not sent their last line.
 #[derive(Debug, Default)]

@@ -6,11 +6,11 @@ use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::terminal::output;
 use bruit::Event;
 
 use crate::protocol::event;
 use crate::running::threads::locked;
+use crate::terminal::output;
 
 /// The most lines that wait for one reader.
 const WAITING_MAX: usize = 1_024;

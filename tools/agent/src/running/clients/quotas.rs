@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::CommandError;
 
 use super::answerers::Answerers;
@@ -17,6 +16,7 @@ use crate::protocol::load::TOPIC;
 use crate::protocol::state::asked::{Set, SetAttributes};
 use crate::running::convert::refused;
 use crate::running::log::Log;
+use crate::terminal::failure::{Code, Failure};
 
 /// The most connections at the same time. A further one displaces the one that has gone longest without a request.
 pub const CONNECTIONS_MAX: usize = 160;

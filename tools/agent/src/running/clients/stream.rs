@@ -7,8 +7,6 @@ use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::Failure;
-use crate::terminal::output;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use serde::Serialize;
@@ -16,6 +14,8 @@ use serde::Serialize;
 use crate::protocol::Refused;
 use crate::protocol::framing::{self, Line};
 use crate::protocol::sockets::Stream;
+use crate::terminal::failure::Failure;
+use crate::terminal::output;
 
 /// How long a refused client may take to send its request. Without this wait, the client would write to a closed
 /// connection and never read the reason.

@@ -4,12 +4,12 @@ use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use crate::terminal::output;
 use serde_json::Value;
 
 use super::lines::{Reader, Writer, lines};
 use crate::protocol::view::Pairs;
 use crate::running::threads::locked;
+use crate::terminal::output;
 
 /// All subscribed clients.
 #[derive(Debug, Default)]

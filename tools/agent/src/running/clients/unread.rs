@@ -7,9 +7,8 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
-
 use crate::running::threads::locked;
+use crate::terminal::failure::{Code, Failure};
 
 /// The bytes of unread answers that each connection may hold, however much the other connections hold.
 pub const EACH_MAX: usize = 1 << 20;

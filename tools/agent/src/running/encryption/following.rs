@@ -5,7 +5,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::QuestionError;
 use bruit::net::{ClusterKeys, ClusterKeysError, CommandError, KeyringChange, SetSealingError};
 use bruit::seal::{KeyId, Sealing};
@@ -14,6 +13,7 @@ use crate::keys::{key_edit, key_file};
 use crate::protocol::event::Level;
 use crate::running::context::Context;
 use crate::running::threads::locked;
+use crate::terminal::failure::{Code, Failure};
 
 /// The key file of the agent.
 #[derive(Debug)]

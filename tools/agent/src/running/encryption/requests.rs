@@ -3,8 +3,6 @@
 use std::sync::mpsc::{Sender, sync_channel};
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
 use bruit::Refusal;
 use bruit::net::{ClusterKeys, ClusterKeysError, CommandError, KeyReport, MemberKeys};
 use bruit::seal::KeyId;
@@ -16,6 +14,8 @@ use crate::running::clients::asker::Asker;
 use crate::running::inbox::Message;
 use crate::running::state::replica::Replica;
 use crate::running::{convert, state};
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
 /// How long a command to all members waits until the agent is ready. The client waits for that and for the members.
 const READY_WITHIN: Duration = Duration::from_millis(2_500);

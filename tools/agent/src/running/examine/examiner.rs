@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::config::AgentProfile;
-use crate::config::{Compared, Settings};
 use bruit::net::Handle;
 
 use super::settings::Reply;
+use crate::config::AgentProfile;
+use crate::config::{Compared, Settings};
 use crate::running::threads::locked;
 
 /// The default timeout of each step. [`PATIENCE_ROUNDS`] can raise it.

@@ -11,12 +11,12 @@ mod settings;
 use std::sync::{Arc, TryLockError};
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::Member;
 use bruit::{Name, Phase};
 
 use crate::protocol::examination::{Examination, Group};
 use crate::running::links::Links;
+use crate::terminal::failure::{Code, Failure};
 use examiner::Examiner;
 pub use questions::{TOPIC, on_question};
 

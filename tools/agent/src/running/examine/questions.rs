@@ -7,8 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
 use bruit::net::{Answers, Asked};
 use bruit::{Name, Question, Unanswered};
 
@@ -16,6 +14,8 @@ use super::clocks;
 use super::examiner::Examiner;
 use super::settings::Reply;
 use crate::protocol::examination::{Clock, Comparison, LongValue};
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
 /// The topic of the questions.
 pub const TOPIC: &str = "bruit.doctor";

@@ -1,11 +1,11 @@
 //! The form in which an agent describes its settings, and their comparison.
 
-use crate::config::{AgentProfile, Compared, are_both_defaults, compared_defaults};
-use crate::terminal::output;
 use bruit::NodeId;
 use serde::{Deserialize, Serialize};
 
+use crate::config::{AgentProfile, Compared, are_both_defaults, compared_defaults};
 use crate::protocol::examination::{Difference, Group};
+use crate::terminal::output;
 
 /// Returns a hash that is the same in all builds and on all systems, as the ids of nodes are.
 pub fn hash(text: &str) -> u64 {

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
-use crate::config::Settings;
-
 use super::args::Args;
 use super::default_folder::DefaultFolders;
 use super::listening::Listening;
+use crate::config::Settings;
 use crate::running::inbox::Message;
 use crate::running::log::Log;
 use crate::running::responder::Responder;

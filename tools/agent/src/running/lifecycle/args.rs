@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::config::{AgentProfile, Flags, HttpAddr, LogFormat, MinorityWrites, Resolved, Setting, key_value, named};
-use crate::terminal::failure::Failure;
 use bruit::net::Loops;
 use bruit::seal::default_key_path;
 
 use super::default_folder::DefaultFolders;
+use crate::config::{AgentProfile, Flags, HttpAddr, LogFormat, MinorityWrites, Resolved, Setting, key_value, named};
+use crate::terminal::failure::Failure;
 
 /// Run one node in the foreground
 ///

@@ -7,13 +7,12 @@ use std::sync::mpsc::channel;
 use std::thread::JoinHandle;
 use std::{error, fmt};
 
-use crate::config::{LogFormat, Origin, Settings};
-use crate::terminal::failure::Failure;
 use bruit::net::seeds::{Resolver, Seeds};
 use bruit::net::{Handle, Tap};
 
 use super::listening::{Listening, control_paths};
 use super::start::{assemble, start_dispatch};
+use crate::config::{LogFormat, Origin, Settings};
 use crate::running::context::Context;
 use crate::running::log::Log;
 use crate::running::monitor::Metrics;
@@ -25,6 +24,7 @@ use crate::running::server::socket::Sockets;
 use crate::running::server::{self, http};
 use crate::running::shared::Shared;
 use crate::running::threads::no_thread;
+use crate::terminal::failure::Failure;
 
 /// The most prefixes that clients may watch. A tap has room for more.
 const WATCHES_MAX: u32 = 32;

@@ -7,11 +7,11 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use crate::config::{Origin, Resolved, Settings};
-use crate::terminal::failure::{Code, Failure};
 use bruit::NodeId;
 
+use crate::config::{Origin, Resolved, Settings};
 use crate::keys::private_file::sync_folder;
+use crate::terminal::failure::{Code, Failure};
 
 /// The remedy for a data folder that the agent cannot use.
 pub const ADVICE: &str = "give the agent another folder with --data-dir, or do without one: --in-memory";

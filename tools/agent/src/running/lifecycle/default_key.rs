@@ -1,11 +1,11 @@
 //! Gives the user's default key to an agent that has no other.
 
-use crate::config::{Origin, Resolved};
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::seeds::Resolver;
 use bruit::net::{DefaultKey, DefaultKeyError};
 
+use crate::config::{Origin, Resolved};
 use crate::running::network::seeds;
+use crate::terminal::failure::{Code, Failure};
 
 /// Whether the agent takes the default key.
 fn is_used(resolved: &Resolved) -> bool {

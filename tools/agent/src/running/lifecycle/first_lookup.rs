@@ -3,18 +3,18 @@
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
-use crate::config::Settings;
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::seeds::{ANSWER_WITHIN, Failures, Found, PAUSE_MAX, PAUSE_MIN, Resolver};
 
 use super::args::Args;
 use super::reload::reload_seeds;
+use crate::config::Settings;
 use crate::protocol::event::Level;
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::Log;
 use crate::running::network::seeds;
 use crate::running::server::gate::Gate;
 use crate::running::threads::{no_thread, thread};
+use crate::terminal::failure::{Code, Failure};
 
 /// Waits for `join_delay` and until a seed has an address. Returns `None` if the agent is told to end before that. A reload
 /// during this time changes the seeds at once, and the other settings when the node has started.

@@ -7,13 +7,12 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
-use crate::terminal::input::is_pipe;
-
 use super::agent::Agent;
 use super::reload;
 use crate::keys::key_file;
 use crate::protocol::event::Level;
 use crate::running::threads::locked;
+use crate::terminal::input::is_pipe;
 
 /// The interval for polling the key file.
 const EVERY: Duration = Duration::from_secs(2);

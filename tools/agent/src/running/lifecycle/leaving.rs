@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::Failure;
 use bruit::net::CommandError;
 use bruit::{Event, Phase};
 
@@ -16,6 +15,7 @@ use crate::running::inbox::{LeaveReply, Message, Signal};
 use crate::running::membership::departures;
 use crate::running::state::keeping::is_whole_cluster;
 use crate::running::system::systemd;
+use crate::terminal::failure::Failure;
 
 /// The time that the last member gets at least to store its keys, before it answers that it has left.
 const STORED_WITHIN: Duration = Duration::from_millis(500);

@@ -8,7 +8,6 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use crate::config::Settings;
-
 use crate::protocol::sockets;
 use crate::running::log::Log;
 use crate::running::server::gate::Gate;

@@ -2,16 +2,16 @@
 
 use std::net::SocketAddr;
 
-use crate::config::Settings;
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::{DefaultKeyError, Loop, Options, StartError, reaches};
 use bruit::seal::{Key, Sealing};
 use bruit::{BootId, Identity, Instant, Node, Params};
 
 use super::default_key;
+use crate::config::Settings;
 use crate::keys::key_file;
 use crate::running::network::address;
 use crate::running::network::interfaces::Interfaces;
+use crate::terminal::failure::{Code, Failure};
 
 /// Checks whether a node could start with these settings. This includes the settings of its event loop, its name, tags
 /// and address, and the protocol's parameters.

@@ -2,11 +2,9 @@
 //! determine the identity of the node, or how much memory it allocates at its start. The log names each changed setting
 //! that needs a restart.
 
-use crate::config::{KEYS, Origin, Resolved, Settings};
-use crate::terminal::failure::{Code, Failure};
-
 use super::agent::Agent;
 use super::args::Args;
+use crate::config::{KEYS, Origin, Resolved, Settings};
 use crate::keys::key_file;
 use crate::protocol::event::Level;
 use crate::protocol::reloaded::Reloaded;
@@ -16,6 +14,7 @@ use crate::running::membership::tags;
 use crate::running::network::seeds;
 use crate::running::server::gate::Gate;
 use crate::running::threads::locked;
+use crate::terminal::failure::{Code, Failure};
 
 /// The configuration keys that a running agent can change without a restart.
 const RELOADABLE: [&str; 6] = ["join", "tags", "log_format", "leave_timeout", "leave_delay", "leave_on_term"];

@@ -7,9 +7,6 @@ use std::sync::mpsc::{Receiver, Sender};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
-use crate::config::{Origin, Resolved, Settings};
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output::count;
 use bruit::Params;
 use bruit::folder::FolderError;
 use bruit::net::seeds::{Found, Resolver, Seeds};
@@ -21,6 +18,7 @@ use super::default_folder;
 use super::listening::Listening;
 use super::node_settings::{self, identity, params};
 use super::runner;
+use crate::config::{Origin, Resolved, Settings};
 use crate::protocol::event::Level;
 use crate::protocol::names::Names;
 use crate::running::clients::quotas::CONNECTIONS_MAX;
@@ -51,6 +49,8 @@ use crate::running::state::watchers::Watchers;
 use crate::running::system::children::Children;
 use crate::running::system::event_program::EventProgram;
 use crate::running::threads::{no_thread, thread};
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output::count;
 
 impl Agent {
     /// Starts the node, and lets the requests of clients through to it. `found` has the addresses of the seeds.

@@ -6,9 +6,6 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use crate::config::Settings;
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
 use bruit::net::seeds::Resolver;
 use bruit::{Event, JoinRefusal};
 
@@ -19,6 +16,7 @@ use super::first_lookup::{self, join_patience};
 use super::key_watch::KeyWatch;
 use super::listening::{Listening, control_paths};
 use super::reload;
+use crate::config::Settings;
 use crate::protocol::event::{self, Level};
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::Log;
@@ -31,6 +29,8 @@ use crate::running::system::heap;
 use crate::running::system::lifeline::Lifeline;
 use crate::running::system::{children, signals, systemd};
 use crate::running::threads::no_thread;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
 /// Runs the agent until it has left the cluster, is stopped, or cannot go on.
 pub fn run(args: Args) -> Result<(), Failure> {

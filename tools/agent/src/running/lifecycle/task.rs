@@ -6,7 +6,6 @@ use std::sync::mpsc::{Sender, channel, sync_channel};
 use std::thread::Builder;
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
 use clap::{Args as _, Command, FromArgMatches};
 
 use super::args::Args;
@@ -14,6 +13,7 @@ use super::supervise::run_with;
 use crate::protocol::event::Level;
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::Log;
+use crate::terminal::failure::{Code, Failure};
 
 /// The agent that runs for a task.
 #[derive(Debug)]

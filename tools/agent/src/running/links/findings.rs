@@ -3,9 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::terminal::output::named;
-
 use super::picture::{Link, Part, Tested};
+use crate::terminal::output::named;
 
 /// Members, as ascending indices of the sample.
 type Set = Vec<usize>;

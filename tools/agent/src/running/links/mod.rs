@@ -17,11 +17,11 @@ mod verdict;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::config::Settings;
 use bruit::Name;
 use bruit::net::Asked;
 use serde::Serialize;
 
+use crate::config::Settings;
 use crate::protocol::examination::TestedLinks;
 use crate::running::context::Context;
 use crate::running::convert;

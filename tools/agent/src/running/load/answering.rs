@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use crate::terminal::output;
 use bruit::net::Asked;
 use bruit::{Name, Question, Unanswered};
 
@@ -15,6 +14,7 @@ use super::Loads;
 use super::part::{Part, SETTLE_EVERY, cannot};
 use crate::protocol::load::{Phase, QUESTION_TOPIC, Reply, Run, TTL};
 use crate::running::threads::{locked, thread};
+use crate::terminal::output;
 
 /// How often to look whether the rumors have begun to arrive, or have ceased.
 const LOOK_EVERY: Duration = Duration::from_millis(250);

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use crate::terminal::processor;
 use bruit::NodeId;
 use bruit::net::{Delivery, Handle};
 
 use crate::protocol::load::{Ages, Figures, Run, Stamp};
 use crate::protocol::measuring::counters::{of_node, since};
+use crate::terminal::processor;
 
 /// If the agent reads too slowly, deliveries are lost, and it cannot tell which rumors they were. Once no rumor of the
 /// load test has arrived for this long, the agent assumes that the missing ones are among them.

@@ -2,8 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
 use bruit::Question;
 use bruit::net::Answers;
 
@@ -14,6 +12,8 @@ use crate::protocol::load::{Heard, Phase, QUESTION_TOPIC, Step, TTL, other_run};
 use crate::protocol::sockets::Stream;
 use crate::running::clients::stream::send_document;
 use crate::running::threads::locked;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
 /// How long an agent may take to answer, beyond its wait for the last rumors.
 const REPLY_WITHIN: Duration = Duration::from_secs(5);

@@ -5,7 +5,6 @@
 
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::{CommandError, Handle};
 use bruit::{Class, Publication, RumorId, Topic};
 
@@ -15,6 +14,7 @@ use crate::protocol::measuring::{PAUSE_MAX, Pacer, Schedule};
 use crate::protocol::sockets::Stream;
 use crate::running::clients::stream::send_document;
 use crate::running::convert;
+use crate::terminal::failure::{Code, Failure};
 
 /// The most rumors that are passed to the node together.
 const BATCH_MAX: usize = 256;

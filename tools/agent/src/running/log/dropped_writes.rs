@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use crate::terminal::output::count;
 use serde_json::Value;
 
 use super::throttle::Entry;
 use crate::protocol::event::Level;
+use crate::terminal::output::count;
 
 /// The event that names one key.
 const ONE: &str = "write_dropped";

@@ -13,16 +13,16 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
+
 use crate::config::LogFormat;
+use crate::protocol::event::{Level, timestamp};
+use crate::protocol::view::Pairs;
+use crate::running::threads::{locked, thread};
 use crate::terminal::journal::{self, Priority};
 use crate::terminal::output::{self, BAD, DIM, DOUBTFUL, PLAIN, Paint};
 use crate::terminal::plain_file;
 use crate::terminal::screen::{indented, printable};
-use serde_json::Value;
-
-use crate::protocol::event::{Level, timestamp};
-use crate::protocol::view::Pairs;
-use crate::running::threads::{locked, thread};
 use recent::Recent;
 use throttle::{Entry, Throttle};
 

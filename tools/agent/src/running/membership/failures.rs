@@ -9,13 +9,13 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use crate::terminal::output;
 use bruit::net::{Answers, Asked, Handle};
 use bruit::wire::State;
 use bruit::{Event, Name, Question};
 
 use crate::running::convert::millis;
 use crate::running::threads::{locked, thread};
+use crate::terminal::output;
 
 /// The topic of the question.
 pub const TOPIC: &str = "bruit.failures";

@@ -5,7 +5,6 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use crate::terminal::output;
 use bruit::net::{Handle, Member};
 use bruit::{BootId, Event, MemberRef, NodeId, Phase};
 use serde_json::Value;
@@ -13,6 +12,7 @@ use serde_json::Value;
 use crate::protocol::event::Level;
 use crate::running::context::Context;
 use crate::running::threads::locked;
+use crate::terminal::output;
 
 /// The end of a partition is reported when no further member has come back for this time, so that one report names all
 /// of them.

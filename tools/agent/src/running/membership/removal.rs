@@ -1,14 +1,14 @@
 //! Answers `bruit remove`: removes one member, all members of a lost zone, or all that are missing. Also answers
 //! `bruit force-voters-gone`.
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
 use bruit::net::{CommandError, Handle, Member};
 use bruit::wire::State;
 use bruit::{NodeId, Refusal};
 
 use crate::protocol::view::{ForcedSeats, Removed, RemovedMissing, RemovedZone};
 use crate::running::convert::refused;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
 /// Removes a member that is dead or in an unreachable zone, so that all members treat it as if it had left. `node` is the
 /// name or the id of the member.

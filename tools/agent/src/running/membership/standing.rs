@@ -5,18 +5,18 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::config::{MinorityWrites, Settings};
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
 use bruit::net::{Handle, Member, SetVotersError, Surveyed};
 use bruit::wire::State;
 use bruit::{Event, NodeId, SeenVoters, Standing, Voters};
 
+use crate::config::{MinorityWrites, Settings};
 use crate::protocol::event::Level;
 use crate::protocol::view;
 use crate::running::context::Context;
 use crate::running::convert;
 use crate::running::threads::locked;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
 /// The time between a change of the membership and the next count of the voters. Several changes that come together
 /// cause only one count.

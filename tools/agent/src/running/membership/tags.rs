@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::{Handle, SetTagsError};
 
 use crate::protocol::view;
 use crate::running::convert;
 use crate::running::state::keeping::keep;
 use crate::running::threads::locked;
+use crate::terminal::failure::{Code, Failure};
 
 /// The tags of a member, by their keys.
 type Tags = BTreeMap<String, String>;

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Instant;
 
-use crate::config::Settings;
 use bruit::net::Handle;
 use bruit::{Event, Notice, Phase};
 
@@ -14,6 +13,7 @@ use super::keys_in_conflict::KeysInConflict;
 use super::rates::Rates;
 use super::reachability::Reachability;
 use super::snapshot::LastKnown;
+use crate::config::Settings;
 use crate::running::threads::locked;
 
 /// The data that the agent keeps in order to answer later requests for its status and its metrics.

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::terminal::memory;
 use bruit::net::Ranges;
 use bruit::{Class, Phase, Standing};
 use prometheus_client::collector::Collector;
@@ -20,6 +19,7 @@ use super::snapshot::Snapshot;
 use crate::protocol::status::Counts;
 use crate::running::load;
 use crate::running::shared::Shared;
+use crate::terminal::memory;
 
 /// The description of the metric `bruit_joined`.
 const JOINED_HELP: &str = "Whether the agent is a member of a cluster.";

@@ -3,9 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::terminal::output::{count, micros, named, named_of};
-use crate::terminal::shell;
-
 use super::history::Monitor;
 use super::snapshot::Snapshot;
 use crate::protocol::status::{Line, Problem, SeedName, Severity, Status};
@@ -14,6 +11,8 @@ use crate::running::log::recent::Recent;
 use crate::running::network::families;
 use crate::running::state::folds;
 use crate::running::threads::locked;
+use crate::terminal::output::{count, micros, named, named_of};
+use crate::terminal::shell;
 
 /// How long a problem is shown after the node has last reported it by a notice. The node repeats the notice while the
 /// cause lasts, at growing intervals.

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use crate::terminal::output::count;
 use bruit::net::Zone;
 use bruit::{DropReason, NodeId};
 
@@ -20,6 +19,7 @@ use crate::running::convert;
 use crate::running::membership::{departures, standing};
 use crate::running::network::seeds;
 use crate::running::shared::Shared;
+use crate::terminal::output::count;
 
 /// The kinds of messages whose age is measured at their arrival, with the names of their histograms.
 const MESSAGES: [(&str, &str); 4] = [

@@ -7,11 +7,11 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::config::Settings;
 use bruit::Notice;
 
 use super::address::{self, Advertised};
 use super::interfaces::{Interfaces, Watch};
+use crate::config::Settings;
 use crate::protocol::event::Level;
 use crate::running::context::Context;
 use crate::running::threads::{locked, thread};

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::terminal::output::named;
 use bruit::net::{Handle, Member, reaches, source_towards};
 
 use crate::protocol::event::Level;
 use crate::running::log::Log;
+use crate::terminal::output::named;
 
 /// The most routes that are looked up. A single route proves that this host can use the address family.
 const ROUTES_MAX: usize = 8;

@@ -3,20 +3,20 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::config::{Seed, Settings};
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::seeds::{Found, Host, LastLookup, Orders, Seeds};
 use bruit::net::{CommandError, Handle};
 
 use super::address;
 use super::advertising::Advertising;
 use super::interfaces::Interfaces;
+use crate::config::{Seed, Settings};
 use crate::protocol::event::Level;
 use crate::protocol::status::SeedName;
 use crate::running::context::Context;
 use crate::running::convert::millis;
 use crate::running::log::Log;
 use crate::running::threads::no_thread;
+use crate::terminal::failure::{Code, Failure};
 
 /// Returns the configured seeds, without those that cannot be parsed.
 pub fn of(settings: &Settings) -> Vec<Seed> {

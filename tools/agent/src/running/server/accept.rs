@@ -6,7 +6,6 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::{Code, Failure};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
@@ -19,6 +18,7 @@ use crate::running::clients::quotas;
 use crate::running::clients::stream::{ASKS_WITHIN, has_hung_up, refuse};
 use crate::running::log::Log;
 use crate::running::threads::{no_thread, thread};
+use crate::terminal::failure::{Code, Failure};
 
 /// How often to check that the sockets' files still exist.
 const LOOK_AFTER: Duration = Duration::from_secs(5);

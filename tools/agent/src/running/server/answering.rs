@@ -3,8 +3,6 @@
 use std::io::{self, BufReader};
 use std::sync::Mutex;
 
-use crate::terminal::failure::{Code, Failure};
-
 use super::answers;
 use super::asking::{Versioned, refused};
 use super::duplex::{self, Lines};
@@ -16,6 +14,7 @@ use crate::running::clients::answerers::Answerer;
 use crate::running::clients::stream::send_document;
 use crate::running::shared::Shared;
 use crate::running::threads::locked;
+use crate::terminal::failure::{Code, Failure};
 
 /// Passes questions and replies until the client goes or the node ends.
 pub fn serve(reader: &mut BufReader<&Stream>, shared: &Shared, asked: &Answer) -> io::Result<()> {

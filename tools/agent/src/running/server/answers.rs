@@ -3,13 +3,12 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use crate::config::Seed;
-use crate::terminal::failure::{Code, Failure};
 use bruit::NodeId;
 use bruit::seal::{KeyId, Sealing};
 use bruit::wire::State;
 use serde_json::Value;
 
+use crate::config::Seed;
 use crate::protocol::view::{
     Asked, Clients, Counts, Distribution, FenceOfMember, Fingerprints, Info, Member, Members, Pairs, Seal, Socket,
     Stat, Usage, Zones,
@@ -23,6 +22,7 @@ use crate::running::network::seeds;
 use crate::running::shared::Shared;
 use crate::running::state::{folds, storage};
 use crate::running::{load, monitor};
+use crate::terminal::failure::{Code, Failure};
 
 /// Returns the maximum length in bytes of the answer to a request. Returns 0 if the answer is always short, or if its
 /// memory is reserved elsewhere.

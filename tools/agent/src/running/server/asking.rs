@@ -3,7 +3,6 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::{Answer, Answers, Handle};
 use bruit::{Question, QuestionError};
 use serde::Serialize;
@@ -14,6 +13,7 @@ use crate::protocol::sockets::Stream;
 use crate::running::clients::asker::Asker;
 use crate::running::clients::stream::send_document;
 use crate::running::convert::millis;
+use crate::terminal::failure::{Code, Failure};
 
 /// How often the agent checks whether the client has gone, which cancels its question.
 const LOOK_FOR_END: Duration = Duration::from_millis(50);

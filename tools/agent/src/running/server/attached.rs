@@ -1,9 +1,8 @@
 //! Refuses the requests that cannot work on a node that belongs to a program.
 
-use crate::terminal::failure::Failure;
-
 use crate::protocol::Request;
 use crate::running::context::Context;
+use crate::terminal::failure::Failure;
 
 /// Checks that a request leaves the program its node, its rumors and its keys.
 ///

@@ -4,8 +4,6 @@ use std::io::{BufReader, ErrorKind, Write};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
 use serde::Serialize;
 
 use super::gate::{Gate, Waiting};
@@ -33,6 +31,8 @@ use crate::running::monitor::history::Monitor;
 use crate::running::shared::Shared;
 use crate::running::state::{self, Listing, Watcher};
 use crate::running::{examine, load, monitor};
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
 /// How long a client may go on sending a request that is too long, before it reads the refusal.
 const SENT_WITHIN: Duration = Duration::from_secs(5);

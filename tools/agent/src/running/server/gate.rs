@@ -8,10 +8,9 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::config::{Seed, Settings};
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::seeds::Resolver;
 
+use crate::config::{Seed, Settings};
 use crate::protocol::NOT_STARTED;
 use crate::protocol::reloaded::Reloaded;
 use crate::protocol::status::{About, Status};
@@ -23,6 +22,7 @@ use crate::running::network::seeds;
 use crate::running::shared::Shared;
 use crate::running::threads::locked;
 use crate::running::{convert, monitor};
+use crate::terminal::failure::{Code, Failure};
 
 /// Requests wait this long for the first lookup of the seeds. After that, they are refused until a seed has an address.
 /// If one has an address at once, the resolver waits a second for the others, so this time is longer.

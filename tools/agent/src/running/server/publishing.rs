@@ -7,7 +7,6 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::{Code, Failure};
 use bruit::net::{CommandError, Delivery, Rumor};
 use bruit::{Class, Publication, Refusal, RumorId, Topic};
 
@@ -21,6 +20,7 @@ use crate::running::clients::rumor_subscriptions::Batch;
 use crate::running::clients::stream::{LOOK_FOR_END, is_readable, send, send_document};
 use crate::running::convert::refused;
 use crate::running::shared::Shared;
+use crate::terminal::failure::{Code, Failure};
 
 /// Rumors are refused if the node has had no room for this long. Clients wait longer for an answer.
 const ROOM_WITHIN: Duration = Duration::from_secs(2);

@@ -3,7 +3,6 @@
 use std::io::{self, BufReader, ErrorKind, Write};
 use std::time::Duration;
 
-use crate::terminal::output;
 use bruit::Event;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::sockopt::set_socket_send_buffer_size;
@@ -18,6 +17,7 @@ use crate::running::clients::backlog::Backlog;
 use crate::running::clients::lines::Taken;
 use crate::running::clients::stream::{send, send_document};
 use crate::running::shared::Shared;
+use crate::terminal::output;
 
 /// The size of the socket's send buffer. Linux doubles it.
 const SEND_BUFFER: usize = 96 << 10;

@@ -6,8 +6,6 @@ use std::task::{Context, Poll};
 use std::thread;
 use std::time::Duration;
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output::json;
 use bruit::net::{Handle, View, ViewMember, ViewValue};
 use serde::Serialize;
 
@@ -22,6 +20,8 @@ use crate::running::clients::asker::Asker;
 use crate::running::clients::farewells::Farewell;
 use crate::running::clients::stream::LOOK_FOR_END;
 use crate::running::threads::waker;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output::json;
 
 /// The least time between two views for one client. Each is written whole, so a busy key must not cost one per write.
 const PAUSE: Duration = Duration::from_millis(20);

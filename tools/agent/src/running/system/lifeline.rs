@@ -15,16 +15,16 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, sync_channel};
 use std::time::Duration;
 
-use crate::config::Settings;
-use crate::terminal::failure::Failure;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::retry_on_intr;
 use rustix::process::geteuid;
 
+use crate::config::Settings;
 use crate::protocol::event::Level;
 use crate::running::inbox::Message;
 use crate::running::log::Log;
 use crate::running::threads::{no_thread, thread};
+use crate::terminal::failure::Failure;
 
 const LIFELINE: &str = "lifeline";
 /// The file that lists what the agent occupies.

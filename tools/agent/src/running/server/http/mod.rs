@@ -18,15 +18,14 @@ use std::net::{IpAddr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
-
 use super::gate::Gate;
 use crate::protocol::event::Level;
 use crate::running::clients::slots::{Slot, Slots};
 use crate::running::log::Log;
 use crate::running::monitor;
 use crate::running::threads::thread;
+use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 use request::{Refusal, Request};
 use response::Response;
 

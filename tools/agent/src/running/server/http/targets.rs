@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
 
-use crate::terminal::output;
 use bruit::net::Member;
 use bruit::wire::State;
 use serde::Serialize;
@@ -15,6 +14,7 @@ use serde::Serialize;
 use super::response::Response;
 use crate::running::monitor;
 use crate::running::shared::Shared;
+use crate::terminal::output;
 
 /// The path of the list.
 pub const PATH: &str = "/targets.json";

@@ -11,12 +11,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::config::Origin;
-use crate::terminal::failure::{Code, Failure};
-
 use crate::protocol::event::Level;
 use crate::protocol::sockets::{self, Listener};
 use crate::running::log::Log;
 use crate::running::threads::locked;
+use crate::terminal::failure::{Code, Failure};
 use taken::{ALIVE_WITHIN, Taken};
 #[cfg(unix)]
 use unix::{Bound, make_folder};

@@ -6,13 +6,13 @@
 
 use std::sync::mpsc;
 
-use crate::terminal::failure::{Code, Failure};
 use nix::sys::signal::SigSet;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
 use signal_hook::iterator::SignalsInfo;
 
 use crate::running::inbox::{Message, Signal};
 use crate::running::threads::{no_thread, thread};
+use crate::terminal::failure::{Code, Failure};
 
 /// The information about a received signal: on Linux its number and sender, on other systems only its number.
 #[cfg(target_os = "linux")]

@@ -2,9 +2,8 @@
 
 use std::sync::mpsc;
 
-use crate::terminal::failure::{Code, Failure};
-
 use crate::running::inbox::{Message, Signal};
+use crate::terminal::failure::{Code, Failure};
 
 /// Has each signal passed to the main thread.
 pub fn listen(main: mpsc::Sender<Message>, _is_private: bool) -> Result<(), Failure> {

@@ -1,12 +1,12 @@
 //! Serves the page for people, and the documents that only its script reads.
 
-use crate::terminal::output;
 use bruit::net::fresh_boot;
 use bruit::{NAME_MAX, Name};
 
 use super::response::Response;
 use crate::protocol::hex::from_hex;
 use crate::running::shared::Shared;
+use crate::terminal::output;
 
 const HTML: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
