@@ -1,5 +1,6 @@
 //! Summarizes figures that were measured several times.
 
+use bruit_agent::terminal::output::three_digits;
 use serde_json::{Value, json};
 
 /// A summary of several measured numbers, such as times, for which lower is better.
@@ -37,16 +38,6 @@ impl Spread {
 #[must_use]
 pub fn rounded(figure: f64) -> f64 {
     (figure * 1e3).round() / 1e3
-}
-
-/// Formats a number with three significant digits and no exponent.
-#[must_use]
-pub fn three_digits(x: f64) -> String {
-    match x {
-        x if x >= 100.0 || x == 0.0 => format!("{x:.0}"),
-        x if x >= 10.0 => format!("{x:.1}"),
-        x => format!("{x:.2}"),
-    }
 }
 
 /// Formats milliseconds for people, with a suitable unit. Times that are too short to be measured are shown as 0.

@@ -1,15 +1,13 @@
-//! Takes a cluster through packet loss, a network partition and the end of the partition. The command `bruit-lab
-//! namespaces` and a test use the same steps.
+//! Takes a cluster through packet loss, a network partition and the end of the partition.
+//! `tests/clusters/namespaces.rs` runs these steps.
 
 use std::time::{Duration, Instant};
 
 use bruit::Config;
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::progress::Line;
-use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::figures::rounded;
 use crate::network::Network;
 use crate::views::{ViewErrors, Views};
 use crate::watch::Watch;
@@ -38,14 +36,6 @@ pub struct Step {
     pub note: String,
 }
 
-impl Step {
-    /// Returns the result as JSON.
-    #[must_use]
-    pub fn json(&self) -> Value {
-        json!({ "name": self.name, "took_ms": self.took_ms.map(rounded) })
-    }
-}
-
 /// The results of a run in which datagrams were lost and one host was cut off for a while.
 #[derive(Clone, Debug)]
 pub struct Outcome {
@@ -56,7 +46,7 @@ pub struct Outcome {
     pub view_errors: ViewErrors,
     /// How often members wrongly saw others as dead or suspected after the host was connected again. The host that had
     /// been cut off had declared the others dead, and some members believed this until the others refuted it. These
-    /// errors are reported, but the measurement does not fail because of them. Its last step checks that all members
+    /// errors are expected. The last step checks that all members
     /// see each other alive again.
     pub carried_over: ViewErrors,
     /// How many datagrams were dropped on purpose, at all hosts together.

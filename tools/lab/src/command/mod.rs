@@ -3,14 +3,11 @@
 mod burst;
 mod hosts;
 mod kill;
-mod namespaces;
 mod newcomer;
 mod one_by_one;
-mod pause;
 mod quiet;
 mod race;
 mod receive;
-mod rss;
 mod rumor;
 pub mod scrape;
 mod soak;
@@ -43,13 +40,8 @@ pub enum Command {
     Storm(storm::Args),
     /// Kill a member: time until all others know of its death, and false deaths
     Kill(kill::Args),
-    /// Stop an agent (SIGSTOP) and continue it (SIGCONT): who declared it dead, and time until all see it alive again
-    Pause(pause::Args),
     /// Run agents with fast suspicion: their processor time and false suspicions, and time until all suspect a stopped one
     Suspect(suspect::Args),
-    /// Run hosts in network namespaces (needs root): join and run under loss, then cut one host off and connect it
-    /// again
-    Namespaces(namespaces::Args),
     /// Run a load test among hosts in network namespaces (needs root), with loss and delay: ages, losses and bytes
     Hosts(hosts::Args),
     /// Publish rumors in one process: time until all members have each, by eager push and by gossip rounds alone
@@ -65,8 +57,6 @@ pub enum Command {
     Newcomer(newcomer::Args),
     /// Run agents under random use and random faults for a long time, and check rumors, deaths, agreement and memory
     Soak(soak::Args),
-    /// Measure the memory of agent processes with their default limits
-    Rss(rss::Args),
     /// Fetch the metrics of an agent in a large cluster: time for each scrape, and allocations of its event loop
     Scrape(scrape::Args),
     /// Send an agent datagrams from strangers without the key: what it makes of them, and what each of them costs
@@ -90,9 +80,7 @@ impl Command {
             Self::Quiet(args) => quiet::run(&args),
             Self::Storm(args) => storm::run(&args),
             Self::Kill(args) => kill::run(&args),
-            Self::Pause(args) => pause::run(&args),
             Self::Suspect(args) => suspect::run(&args),
-            Self::Namespaces(args) => namespaces::run(&args),
             Self::Hosts(args) => hosts::run(&args),
             Self::Rumor(args) => rumor::run(&args),
             Self::Burst(args) => burst::run(&args),
@@ -100,7 +88,6 @@ impl Command {
             Self::Receive(args) => receive::run(&args),
             Self::Newcomer(args) => newcomer::run(&args),
             Self::Soak(args) => soak::run(&args),
-            Self::Rss(args) => rss::run(&args),
             Self::Scrape(args) => scrape::run(&args),
             Self::Strangers(args) => strangers::run(&args),
         }

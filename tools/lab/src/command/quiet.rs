@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use bruit::net::Handle;
 use bruit::{Config, Profile};
 use bruit_agent::terminal::failure::Failure;
-use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::output::{Table, three_digits};
 use bruit_agent::terminal::progress::Line;
 use serde_json::json;
 
 use super::{join_all, loops, loops_or, nodes, profile, seconds, settling};
 use crate::cluster::loops::{Location, Loops};
-use crate::figures::{Spread, rounded, three_digits};
+use crate::figures::{Spread, rounded};
 use crate::machine::Machine;
 use crate::report::Report;
 use crate::usage::{self, Usage, Used};

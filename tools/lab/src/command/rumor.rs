@@ -7,14 +7,14 @@ use bruit::internals::Rng;
 use bruit::net::Handle;
 use bruit::{Class, Config, Order, Profile};
 use bruit_agent::terminal::failure::Failure;
-use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::output::{Table, three_digits};
 use bruit_agent::terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::{join_all, loops, loops_or, millis_of, nodes, or_never, profile, runs, settling};
 use crate::cluster::Cluster;
 use crate::cluster::loops::{Location, Loops};
-use crate::figures::{Spread, rounded, three_digits};
+use crate::figures::{Spread, rounded};
 use crate::machine::Machine;
 use crate::report::Report;
 use crate::rumor_spread::{BYTES, CHECK_EVERY, RumorSpread};

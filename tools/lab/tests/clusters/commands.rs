@@ -90,7 +90,7 @@ fn an_age_that_nobody_reaches_is_explained() {
 
 #[test]
 fn missing_agent_binary_is_explained() {
-    let out = Command::new(env!("CARGO_BIN_EXE_bruit-lab")).args(["rss", "--bin", "/nonexistent/bruit"]).output();
+    let out = Command::new(env!("CARGO_BIN_EXE_bruit-lab")).args(["suspect", "--bin", "/nonexistent/bruit"]).output();
     let out = out.expect("it runs");
     let said = String::from_utf8_lossy(&out.stderr);
     assert!(out.status.code() == Some(1) && said.contains("cargo build --release -p bruit-cli"), "{said}");

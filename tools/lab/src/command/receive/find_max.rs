@@ -17,13 +17,13 @@ use bruit::{Order, Topic};
 use bruit_agent::nodes::Nodes;
 use bruit_agent::nodes::search::Search;
 use bruit_agent::terminal::failure::Failure;
-use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::output::{Table, three_digits};
 use bruit_agent::terminal::progress::Line;
 use serde_json::{Value, json};
 
 use super::feed::{self, Feed, RUMORS_IN_MESSAGE, TIMED};
 use super::{Args, PAYLOAD, RATE_MIN, start, wait_for_rumors};
-use crate::figures::{millis, rounded, three_digits};
+use crate::figures::{millis, rounded};
 use crate::machine::Machine;
 use crate::report::Report;
 use crate::{cores, interrupt};

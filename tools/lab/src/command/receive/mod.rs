@@ -13,14 +13,14 @@ use bruit::net::{Handle, Loops, Options};
 use bruit::{Config, Limits, Name, Params, Profile};
 use bruit_agent::nodes::{LOOPBACK, Nodes, Setup};
 use bruit_agent::terminal::failure::Failure;
-use bruit_agent::terminal::output::Table;
+use bruit_agent::terminal::output::{Table, three_digits};
 use bruit_agent::terminal::progress::Line;
 use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 
 use self::feed::{Feed, RUMORS_IN_MESSAGE};
 use super::{runs, seconds};
-use crate::figures::{rounded, three_digits};
+use crate::figures::rounded;
 use crate::machine::Machine;
 use crate::report::Report;
 use crate::{interrupt, usage};
