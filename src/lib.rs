@@ -94,7 +94,7 @@
 //!   The values of keys can be typed, see `net::Json`.
 //! - `tracing`: the event loop reports what happens to a node as events of the crate `tracing`, so that it appears in
 //!   the log of your program. The target is `bruit`. There are events for changes of the membership, for what an
-//!   operator should fix, and for dropped datagrams and errors of the socket, summed up. `docs/tracing.md` lists them.
+//!   operator should fix, and for dropped datagrams and errors of the socket, summed up. `docs/guide.md` lists them.
 //! - `testing`: real nodes on a network in memory, which your tests can cut and on which they can crash nodes.
 //! - `sim-hooks`: what the crate `bruit-sim`, the simulator, needs to look into a node. Programs have no use for it.
 //!

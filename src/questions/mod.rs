@@ -1,4 +1,4 @@
-//! Questions to members, and their answers. `docs/questions.md` describes them for users.
+//! Questions to members, and their answers. `docs/messages.md` describes them for users.
 //!
 //! The asker has an *exchange* with each member that it asks:
 //!

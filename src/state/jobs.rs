@@ -28,7 +28,7 @@ use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::types::{Class, Instant, Phase, Span};
 
-/// The budget of a step: 512 looks, or 64 changes of short entries. `docs/latency.md` has the resulting times.
+/// The budget of a step: 512 looks, or 64 changes of short entries. `docs/tuning.md` has the resulting times.
 pub const STEP: u32 = 512;
 
 /// The budget of the jobs, and the time of their next step.

@@ -2,7 +2,7 @@
 //! refuses newcomers if there is no room.
 //!
 //! [`ForgottenMembers`] keeps the address and the incarnation of a removed member. A claim about it is outdated if its
-//! incarnation is not higher than the last known one (rule R14 in `docs/rules.md`). This node keeps sending hellos to
+//! incarnation is not higher than the last known one (rule R14 in `docs/development.md`). This node keeps sending hellos to
 //! the last known address (rule R17). So the two sides of a long partition find each other again, even after each side
 //! has forgotten the members of the other one.
 
@@ -110,7 +110,7 @@ impl Members {
     }
 
     /// Counts and reports a node that was refused as a member, because the table is full and no member that is down
-    /// could be evicted (rule R28 in `docs/rules.md`).
+    /// could be evicted (rule R28 in `docs/development.md`).
     pub(crate) fn refuse_member(&mut self, cx: &mut Context, refused: NodeId, capacity: Capacity) {
         cx.counters.members_refused += 1;
         let table = &self.table;
