@@ -1,4 +1,4 @@
-//! Reads the file with the keys that all agents of a cluster share. [`bruit::internals::key_text`] has the format of its text.
+//! Reads the file with the keys that all agents of a cluster share. `src/seal/key_text.rs` has the format of its text.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
