@@ -88,7 +88,7 @@ pub(crate) struct Fences {
     own_poll: Poll,
     /// The time until which the fence of this node is valid.
     pub valid_until: Instant,
-    /// Whether the last [`Notice::Fence`] said that the fence is valid.
+    /// Whether the last [`Notice::Fence`](crate::events::Notice::Fence) said that the fence is valid.
     was_valid: bool,
     /// The votes which confirm that the departed member `release_subject` holds no fence any more.
     release_poll: Poll,

@@ -21,7 +21,8 @@ pub(super) enum Chore {
     Announce,
     /// Drop the ephemeral entries and their log, unless the owner is up again.
     Purge,
-    /// Drop the entries with the mark [`MAYBE_REMOVED`], since no later write has replaced them.
+    /// Drop the entries with the mark [`MAYBE_REMOVED`](super::store::MAYBE_REMOVED), since no later write has replaced
+    /// them.
     DropOmitted,
     /// The owner has gone: check whether its contributions are obsolete.
     CheckContributions,

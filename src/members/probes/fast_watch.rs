@@ -1,5 +1,5 @@
 //! Fast suspicion: pings the two neighbours in the [ring](crate::members::table::ring) every few milliseconds, and
-//! suspects one that falls silent. [`fast_push`](crate::members::updates::eager_push) then tells the other members.
+//! suspects one that falls silent. [Eager push](crate::members::updates::eager_push) then tells the other members.
 //!
 //! A fast suspicion names no accuser, so it is no step towards a death. That takes ordinary probes, with their timeouts.
 //!

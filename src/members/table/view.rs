@@ -1,4 +1,5 @@
 //! Shows a member outside its table: to the program that embeds the node, and to the rumor loops.
+//! "The way of a profile" in `ARCHITECTURE.md` lists the further copies.
 
 use core::net::SocketAddr;
 

@@ -1,7 +1,8 @@
 //! Decides whether a fold is needed.
 //!
 //! A [fold](super) drops the writes of members that have been away for too long, so it comes as late as possible: when
-//! the store is filled to [`FOLD_AT_PERCENT`], has `limits.state_owners` logs, or has refused an entry.
+//! the store is filled to [`FOLD_AT_PERCENT`], or the fold would free `limits.state_owners` logs. It must also free one in
+//! [`GAIN_PART`] entries. Once the store has refused an entry, any gain is enough.
 
 use super::checksums::is_unset_of_totals;
 use super::selection::{Changes, FoldMarks, Horizon, Logs, Selection, is_replaceable};
@@ -13,7 +14,8 @@ use crate::state::shared::writer_logs::ERA_MAX;
 use crate::state::store::{Budget, LogId, LogKind, Stop, Store, Tour, sample_logs};
 use crate::types::{BootId, Instant};
 
-/// A fold begins when this much of a limit is used. `docs/keys.md`, `docs/monitoring.md` and `docs/protocol.md` say so.
+/// A fold begins when this much of a limit is used. `docs/keys.md`, `docs/monitoring.md` and `docs/protocol.md` say so,
+/// as "three quarters". The tests below and `tests/state/stranded.rs` fill their stores to this level.
 const FOLD_AT_PERCENT: u64 = 75;
 /// A fold must free at least one in this many entries, unless writes are being refused.
 const GAIN_PART: u32 = 16;

@@ -14,7 +14,7 @@
 //! simply sent again. If there were more, another comparison finds the lost ones.
 //!
 //! A node that has just joined begins comparisons at once. If its fingerprint differs from that of a peer, it probably
-//! lacks datagrams that were lost while it copied the state (see `bootstrap`).
+//! lacks datagrams that were lost while it copied the state (see `src/state/join/bootstrap.rs`).
 
 use arrayvec::ArrayVec;
 

@@ -463,8 +463,8 @@ pub(crate) fn schedule_round_within(cx: &mut Context, wait_max: Span) {
 }
 
 /// If the changes of a log do not all fit into one datagram, stops sending the older ones in gossip rounds. A
-/// member that lacks them requests them, as fast as it can receive them (see `fetch`). Returns whether there were
-/// such changes.
+/// member that lacks them requests them, as fast as it can receive them (see `src/state/repair/fetch.rs`).
+/// Returns whether there were such changes.
 fn skip_older_changes(store: &mut Store, cx: &mut Context, members: &Members, log: LogSlot) -> bool {
     let now = cx.now();
     let room = cx.params.max_datagram - members.overhead() - STATE_PAGE_HEAD;

@@ -58,7 +58,7 @@ pub struct Log {
     /// The entry with the lowest version: its slot plus one, or 0 for none. If this slot holds no log, the next free
     /// slot plus one.
     pub(crate) first: u32,
-    /// The last [burst](crate::state::States::burst) in which the entries to send did not fit into one datagram.
+    /// The last burst (`src/state/spread/gossip.rs`) in which the entries to send did not fit into one datagram.
     pub burst: u32,
     /// If the entries to send did not fit into one datagram: the version after which the next datagram continues the
     /// log.

@@ -399,7 +399,7 @@ impl Store {
         })
     }
 
-    /// Returns the entries of a shared key that have [copies](crate::state::shared::copies). Any other entry of the key may
+    /// Returns the entries of a shared key that have copies (`src/state/shared/copies.rs`). Any other entry of the key may
     /// decide whether they count.
     pub fn takers<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = EntrySlot> + 'a {
         self.contributions_with(key, Shape::is_taker)

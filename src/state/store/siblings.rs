@@ -130,7 +130,7 @@ impl Shape {
         self.flags & Self::REMOVALS != 0
     }
 
-    /// Whether the entry has [copies](crate::state::shared::copies) of what other logs have added.
+    /// Whether the entry has copies (`src/state/shared/copies.rs`) of what other logs have added.
     pub const fn is_taker(self) -> bool {
         self.flags & Self::TAKER != 0
     }

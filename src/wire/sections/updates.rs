@@ -146,6 +146,8 @@ impl Record for RawClaim {
 pub const PROTOCOL: u8 = 5;
 
 /// The profile of a member. Its texts are borrowed, and its values are valid.
+///
+/// It is unrelated to [`crate::Profile`], which selects the default parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Profile<'a> {
     /// The member's id, incarnation and state.
