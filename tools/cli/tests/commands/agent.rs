@@ -66,7 +66,7 @@ fn status_commands_have_all_documented_keys() {
     assert_eq!(info["limits"]["state_keys"], json!({"used": 0, "max": 4_096}));
     assert_eq!(info["fingerprints"]["state"], json!("0000000000000000"), "nobody has written anything");
     assert_eq!(info["fingerprints"]["membership"].as_str().map(str::len), Some(16));
-    let counted = if cfg!(feature = "count-alloc") { json!(0) } else { Value::Null };
+    let counted = json!(bruit_agent::allocations::counted().map(|_| 0));
     assert_eq!(info["allocations_after_start"], counted);
     for key in
         ["boot_id", "uptime_s", "health", "version", "bind", "socket", "control", "profile", "since_last_round_ms"]

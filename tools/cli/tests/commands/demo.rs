@@ -1,6 +1,6 @@
 //! Tests `bruit demo` with real sockets.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::support::bruit;
 
@@ -34,6 +34,6 @@ fn all_demo_steps_succeed() {
     }
     assert!(doc["datagrams"].as_u64().is_some_and(|n| n > 0) && doc["bytes"].as_u64().is_some_and(|n| n > 0));
     assert!(doc["quiet"]["datagrams_per_node_s"].as_f64().is_some_and(|n| n > 0.0));
-    let counted = if cfg!(feature = "count-alloc") { json!(0) } else { Value::Null };
+    let counted = json!(bruit_agent::allocations::counted().map(|_| 0));
     assert_eq!(doc["allocations_after_start"], counted);
 }

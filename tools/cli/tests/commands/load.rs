@@ -36,7 +36,7 @@ fn light_load_arrives_completely() {
         for key in ["kernel_drops", "timer_lateness_p99_us", "timer_lateness_max_us", "latest_us", "duplicates"] {
             assert!(doc[key].is_u64(), "{key}: {doc}");
         }
-        let counted = if cfg!(feature = "count-alloc") { json!(0) } else { Value::Null };
+        let counted = json!(bruit_agent::allocations::counted().map(|_| 0));
         assert_eq!(doc["allocations_after_start"], counted);
     };
     // Run the loads of all three classes at once, since they spend nearly all of their time waiting.

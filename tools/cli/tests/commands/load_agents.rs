@@ -3,7 +3,7 @@
 
 use std::process::Stdio;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::support::{Agent, PATIENCE, bruit, cluster, command, end_of, scratch, until};
 
@@ -32,7 +32,7 @@ fn agent_load_is_delivered_and_measured() {
     for key in ["cpu_us_per_delivery", "refused_because"] {
         assert!(doc[key].is_null(), "{key}: {doc}");
     }
-    let counted = if cfg!(feature = "count-alloc") { json!(0) } else { Value::Null };
+    let counted = json!(bruit_agent::allocations::counted().map(|_| 0));
     assert_eq!(doc["allocations_after_start"], counted);
     let svg = std::fs::read_to_string(&picture).expect("the picture");
     assert!(svg.contains("until read") && svg.contains("as reported by agents"), "{svg}");

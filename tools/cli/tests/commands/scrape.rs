@@ -9,7 +9,7 @@ fn scrapes_do_not_allocate_in_the_loop() {
     let bin = Some(Path::new(env!("CARGO_BIN_EXE_bruit")).to_owned());
     let report = run(&Args { nodes: 10, loops: 1, runs: 10, bin }).expect("the agent runs").json();
     assert_eq!(report["scrape_ms"]["count"], 10, "{report}");
-    if cfg!(feature = "count-alloc") {
+    if bruit_agent::allocations::counted().is_some() {
         assert_eq!(report["allocations"], 0, "{report}");
     }
 }
