@@ -1,4 +1,4 @@
-//! The calls with which a program reads and writes replicated state through its [`Handle`].
+//! The detailed calls for replicated state, and those for aggregates, zones and suspicions. `get`, `set` and `add` are in `views`.
 
 use core::time::Duration;
 use std::sync::Arc;

@@ -6,7 +6,7 @@
 //! Other nodes see one node with one address, one boot id and one packet counter. Each event loop has a socket at that
 //! address. A datagram that names no event loop arrives at the first one. If it has rumors for others, the driver
 //! passes it on to them. If this happens often, the sender is told how many event loops there are
-//! ([`crate::extensions::loops`]). Then it sends urgent rumors straight to those that handle them.
+//! ([`crate::node::extensions::loops`]). Then it sends urgent rumors straight to those that handle them.
 //!
 //! A rumor loop learns the members and the phase of the node from the first event loop, by [`Node::copy_member`] and
 //! [`Node::follow`]. It never changes them itself: the context ignores all timers, messages and events that do not

@@ -1,4 +1,4 @@
-//! The documents about members, their zones and their tags.
+//! The documents about members, their zones and their tags. The request `view` is answered in `running/server/views.rs`.
 
 use std::collections::BTreeMap;
 use std::fmt;
