@@ -66,7 +66,6 @@ impl Vitals {
         self.store_phase(node.phase());
         self.phase_after_round.store(node.phase() as u8, Release);
         self.is_ready.store(node.is_ready() && node.knows_where_rumors_begin(), Release);
-        self.is_past_getting_ready.store(!node.is_getting_ready(), Release);
         self.single.store(!calls.are_batched(), Relaxed);
         self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
         self.voters.store(node);
@@ -132,6 +131,11 @@ impl Vitals {
 
     pub(crate) fn is_ready(&self) -> bool {
         self.is_ready.load(Acquire)
+    }
+
+    /// Stores whether calls should still wait for the node to get ready. Before its first round they do, since it is about to join.
+    pub(crate) fn store_getting_ready(&self, node: &Node) {
+        self.is_past_getting_ready.store(!node.is_getting_ready(), Release);
     }
 
     pub(crate) fn is_getting_ready(&self) -> bool {

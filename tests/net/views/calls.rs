@@ -439,3 +439,13 @@ fn a_view_shows_the_keys_that_came_before_an_item() {
         assert_eq!(b.get("config").and_then(|value| value.parse()), Some(version));
     }
 }
+
+#[test]
+fn a_write_right_after_the_start_waits_for_the_join() {
+    let network = Network::new();
+    let _founder = ready(network.builder("a"));
+    for nth in 0..8 {
+        let node = network.builder(&format!("n{nth}")).views_from_start(false).start().expect("it starts");
+        assert_eq!(node.add("starts", 1), Ok(()));
+    }
+}

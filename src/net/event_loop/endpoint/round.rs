@@ -155,6 +155,7 @@ impl Endpoint {
         let now = self.laps.ended;
         self.histograms.round.record(now.since(began));
         self.shared.vitals.store(now, &self.node, self.calls);
+        self.shared.vitals.store_getting_ready(&self.node);
         self.shared.kept_writes.publish(self.node.kept_writes());
         match self.waiting_handover {
             Some((end, _)) => self.pending.work |= self.has_published(end),
