@@ -11,7 +11,7 @@ use crate::config::Limits;
 use crate::context::{Context, Message};
 use crate::members::Members;
 use crate::rumors::store::RumorStore;
-use crate::types::Instant;
+use crate::types::{Class, Instant, Span};
 use crate::wire::{Digest, RawRumor};
 
 /// In a larger cluster, the followers are a random sample.
@@ -32,8 +32,9 @@ const FIRST_WINDOW: u64 = 18;
 const BYTES_UNDER_WAY_MIN: u64 = 96_000;
 /// The range of the least window of one stream, in bytes on the wire.
 const LEAST_WINDOW: (u64, u64) = (2_800, 12_000);
-/// A wait of a gossip interval divided by this number shows congestion: the last rumors or the polls were lost.
+/// A wait shows congestion if it takes a gossip interval divided by the first number, and the second one of travel times.
 const TIMEOUT_PART: u32 = 4;
+const TIMEOUT_HOPS: u32 = 4;
 /// Nobody waits to keep a rumor that is this many gossip intervals old.
 const KEPT_INTERVALS: u32 = 30;
 /// A poll requests a rumor that is this far in the future. The follower lacks it, and so answers with its digest.
@@ -53,6 +54,10 @@ impl OwnStream<'_> {
     fn window(self, limits: &Limits) -> u64 {
         let capacity = limits.rumors.min(limits.rumor_bytes / self.mean_len());
         u64::from((capacity * 5 / 16).min(limits.rumor_window))
+    }
+
+    fn is_urgent(self) -> bool {
+        self.store.find(self.origin, self.last).is_none_or(|index| self.store.get(index).class == Class::Urgent)
     }
 
     fn mean_len(self) -> u32 {
@@ -108,10 +113,13 @@ impl Default for Congestion {
 
 impl Congestion {
     /// Halves the window at congestion. Otherwise raises it, quickly until the first congestion. It never exceeds `max`.
-    /// `copies` is the number of streams times that of their receivers.
-    fn step(&mut self, cx: &Context, own: OwnStream<'_>, copies: u64, max: u64) {
-        let (has_gap, timeout) = (core::mem::take(&mut self.has_gap), cx.params.gossip_interval / TIMEOUT_PART);
-        if self.waited_from.take().is_some_and(|at| has_gap || self.waited_until.since(at) > timeout) {
+    /// `copies` is the number of streams times that of their receivers. A wait that is longer than `timeout` is congestion.
+    fn step(&mut self, own: OwnStream<'_>, timeout: Span, copies: u64, max: u64) {
+        let (has_gap, waited_from) = (core::mem::take(&mut self.has_gap), self.waited_from.take());
+        if !own.is_urgent() {
+            // Gossip rounds are slow and keep no order, so waits and gaps say nothing.
+            self.window = max;
+        } else if waited_from.is_some_and(|at| has_gap || self.waited_until.since(at) > timeout) {
             (self.window, self.shrunk_at) = (self.window / 2, own.last);
         } else {
             self.window += self.window.div_ceil(if self.shrunk_at == 0 { 4 } else { 16 });
@@ -151,10 +159,11 @@ impl Pacing {
         if published > self.congestion.window / POLLS_PER_WINDOW {
             let all = published + cx.counters.rumors_new - self.polled_after.1;
             self.streams = (all - published / 8).div_ceil(published).clamp(self.streams / 2, STREAMS_MAX);
-            let copies = self.streams * u64::from(members.roster.up_len());
-            self.congestion.step(cx, own, copies, own.window(&cx.params.limits).div_ceil(self.streams));
-            self.polled_after = (own.last, cx.counters.rumors_new);
             self.choose_followers(cx, members);
+            let copies = self.streams * u64::from(members.roster.up_len());
+            let timeout = self.timeout(cx, members);
+            self.congestion.step(own, timeout, copies, own.window(&cx.params.limits).div_ceil(self.streams));
+            self.polled_after = (own.last, cx.counters.rumors_new);
             self.poll(cx, members, own, |_, _| true);
         }
         let at_risk = own.last.saturating_sub(self.congestion.window);
@@ -170,6 +179,12 @@ impl Pacing {
             self.poll(cx, members, own, waits_for);
         }
         Some(self.polled_at + pause)
+    }
+
+    /// Returns the wait that shows congestion.
+    fn timeout(&self, cx: &Context, members: &Members) -> Span {
+        let farthest = self.followers.iter().filter_map(|follower| members.table.travel_time(follower.slot)).max();
+        cx.params.gossip_interval / TIMEOUT_PART + farthest.unwrap_or_default() * TIMEOUT_HOPS
     }
 
     /// Replaces the followers that are no longer near and up.

@@ -104,8 +104,9 @@ fn agents_send_their_rumors_before_they_leave() {
     // The budgets need more than a second for the burst, and more than twenty.
     for (timeout, is_enough) in [(TIMEOUT, true), ("6s", false)] {
         let budget = if is_enough { 2_000_000 } else { 100_000 };
-        let [a, b] =
-            pair_with(&scratch(&format!("burst-{budget}")), &format!("[protocol]\nbytes_per_second = {budget}\n"));
+        // The queue takes most of the burst, so that the publisher is far ahead of the network.
+        let config = format!("[net]\npublications = 16384\n[protocol]\nbytes_per_second = {budget}\n");
+        let [a, b] = pair_with(&scratch(&format!("burst-{budget}")), &config);
         let mut subscriber = subscriber_of_frames(&b);
         publish_burst(&a, BURST);
         let left = a.ask(&["leave", "--timeout", timeout, "--json"]);
