@@ -32,6 +32,8 @@ const FIRST_WINDOW: u64 = 18;
 const BYTES_UNDER_WAY_MIN: u64 = 96_000;
 /// The range of the least window of one stream, in bytes on the wire.
 const LEAST_WINDOW: (u64, u64) = (2_800, 12_000);
+/// A window that the stream does not fill grows only to this many least ones, since nothing shows that the link takes more.
+const UNTRIED_WINDOWS: u64 = 4;
 /// A wait shows congestion if it takes a gossip interval divided by the first number, and the second one of travel times.
 const TIMEOUT_PART: u32 = 4;
 const TIMEOUT_HOPS: u32 = 4;
@@ -116,16 +118,16 @@ impl Congestion {
     /// `copies` is the number of streams times that of their receivers. A wait that is longer than `timeout` is congestion.
     fn step(&mut self, own: OwnStream<'_>, timeout: Span, copies: u64, max: u64) {
         let (has_gap, waited_from) = (core::mem::take(&mut self.has_gap), self.waited_from.take());
+        let least_bytes = (BYTES_UNDER_WAY_MIN / copies.max(1)).clamp(LEAST_WINDOW.0, LEAST_WINDOW.1);
+        let min = least_bytes.div_ceil(u64::from(own.mean_len()) + size_of::<RawRumor>() as u64);
         if !own.is_urgent() {
             // Gossip rounds are slow and keep no order, so waits and gaps say nothing.
             self.window = max;
         } else if waited_from.is_some_and(|at| has_gap || self.waited_until.since(at) > timeout) {
             (self.window, self.shrunk_at) = (self.window / 2, own.last);
-        } else {
+        } else if waited_from.is_some() || self.window < min * UNTRIED_WINDOWS {
             self.window += self.window.div_ceil(if self.shrunk_at == 0 { 4 } else { 16 });
         }
-        let least_bytes = (BYTES_UNDER_WAY_MIN / copies.max(1)).clamp(LEAST_WINDOW.0, LEAST_WINDOW.1);
-        let min = least_bytes.div_ceil(u64::from(own.mean_len()) + size_of::<RawRumor>() as u64);
         self.window = self.window.max(min).min(max);
     }
 }
