@@ -21,7 +21,7 @@ use crate::net::values::{Fence, Setup};
 use crate::net::wakeups::doorbell::Latch;
 use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::net::wakeups::mailbox::Mailbox;
-use crate::net::wakeups::reader_backoff::{poll_until, spin};
+use crate::net::wakeups::reader_backoff::{poll_until, spin_for_answer};
 use crate::net::wakeups::readiness::Signal;
 use crate::types::{BootId, Instant, Name, NodeId, Span};
 
@@ -167,7 +167,7 @@ impl Shared {
     /// Waits for the event loop's answer. A request that was queued as the node ended never gets one.
     pub(crate) fn receive<T>(&self, answers: &Mailbox<T>) -> Result<T, CommandError> {
         // A yield lets the event loop answer at once if it waits for the same core. On a busy core it costs a time slice.
-        if let Ok(answer) = spin(|| answers.try_take()) {
+        if let Ok(answer) = spin_for_answer(|| answers.try_take()) {
             return Ok(answer);
         }
         // Checks are counted in place of the time, so that a pause of the whole process is no timeout.

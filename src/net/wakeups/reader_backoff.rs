@@ -18,6 +18,8 @@ use super::mailbox::{Mailbox, NoItem};
 const SPINS: u32 = 7;
 /// The number of times that [`spin`] yields afterwards.
 const YIELDS: u32 = 4;
+/// The longest time for which a caller spins, unless its core is busy.
+const ANSWER_SPUN_FOR: Duration = Duration::from_micros(100);
 /// A yield that takes longer than this counts as slow: a sign that other threads keep the core busy.
 const SLOW: Duration = Duration::from_micros(500);
 /// A single slow yield can be chance. But if the next one follows within this many yields, the core is busy.
@@ -52,6 +54,22 @@ pub(crate) fn spin<T>(mut take: impl FnMut() -> Result<T, NoItem>) -> Result<T, 
         }
     }
     taken
+}
+
+/// Repeats [`spin`] for an answer that is sure to come, for about the time that a sleeping event loop needs to wake up. A
+/// caller that slept would come back too late for the loop, which would then sleep between all calls of a series.
+pub(crate) fn spin_for_answer<T>(mut take: impl FnMut() -> Result<T, NoItem>) -> Result<T, NoItem> {
+    let began = Instant::now();
+    loop {
+        let taken = spin(&mut take);
+        if !matches!(taken, Err(NoItem::Empty)) {
+            return taken;
+        }
+        let now = Instant::now();
+        if now - began >= ANSWER_SPUN_FOR || NO_YIELD_BEFORE.get().is_some_and(|time| now < time) {
+            return taken;
+        }
+    }
 }
 
 /// Like [`spin`], but yields even if yields are slow. An event loop that spins on the same core yields too, so the two
