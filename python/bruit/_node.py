@@ -340,7 +340,7 @@ class Node:
     def publish(
         self, topic: str, payload: str | bytes, *, class_: Literal["urgent", "normal", "bulk"] = "normal"
     ) -> None:
-        """Sends a rumor to the subscribers at all other members. Waits up to two seconds if the agent has no room."""
+        """Sends a rumor to the subscribers at all other members. Waits up to four seconds if the agent has no room."""
         self._links.request("publish", topic=topic, **encode("payload", payload), **{"class": class_})
 
     def subscribe(

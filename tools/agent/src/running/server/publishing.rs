@@ -22,8 +22,9 @@ use crate::running::convert::refused;
 use crate::running::shared::Shared;
 use crate::terminal::failure::{Code, Failure};
 
-/// Rumors are refused if the node has had no room for this long. Clients wait longer for an answer.
-const ROOM_WITHIN: Duration = Duration::from_secs(2);
+/// Rumors are refused if the node has had no room for this long. Clients wait longer for an answer. A store that bulk
+/// rumors have just filled needs about half of it, since each of them is sent several times.
+const ROOM_WITHIN: Duration = Duration::from_secs(4);
 /// If a rumor waits this long for room, the earlier ones are answered.
 const ANSWER_AFTER: Duration = Duration::from_millis(5);
 /// The most rumors that are answered together.
