@@ -116,7 +116,7 @@ pub(crate) struct Rumors {
     pub published: Option<RumorId>,
     /// How many rumors this node had published at earlier times.
     history: OwnHistory,
-    confirmed: Confirmed,
+    pub confirmed: Confirmed,
     pub pacing: publish::pacing::Pacing,
     /// Until this time, an answer may still count a lost rumor as published before the join.
     pub join_is_blurred_until: Instant,

@@ -144,3 +144,23 @@ fn a_hasty_leave_counts_the_unsent_rumors() {
     until("it has counted them", || a.unsent_rumors() > 0);
     assert!(a.unsent_rumors() <= 4_000);
 }
+
+#[test]
+fn members_report_the_rumors_that_a_hasty_leave_has_not_sent() {
+    const COUNT: u64 = 4_000;
+    // The retention is the longest wait for a report.
+    let config =
+        Config { bytes_per_second: 100_000, rumor_retention: Duration::from_secs(10), ..Config::new(Profile::Lan) };
+    let [a, b] = pair(&config, &Options { publications: COUNT as usize, rumors: 8_192, ..defaults() });
+    (0..COUNT).for_each(|_| _ = a.try_publish(Topic::new("t"), Class::Urgent, &[0; 64]).expect("room"));
+    drop(a);
+    let (mut next, mut lost) = (2, 0);
+    while next <= COUNT + 1 {
+        match b.next_rumor(PATIENCE) {
+            Some(Delivery::Rumor(rumor)) if rumor.id.sequence == next => next += 1,
+            Some(Delivery::Lost { from, to, .. }) if from == next => (next, lost) = (to + 1, lost + to + 1 - from),
+            other => panic!("{next}: {other:?}"),
+        }
+    }
+    assert!(lost > 0 && next == COUNT + 2, "{lost} lost, up to {next}");
+}

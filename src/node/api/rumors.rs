@@ -29,6 +29,15 @@ impl Node {
         self.rumors.pacing.pace(&mut self.cx, &self.members, own)
     }
 
+    /// Lets the other members learn of the last rumor of this node, which has begun to leave. `queued` further rumors wait
+    /// outside of the node. Only the first call counts.
+    #[cfg(feature = "net")]
+    pub(crate) fn show_last_rumor(&mut self, queued: u32) {
+        if !self.rumors.confirmed.is_in_farewell {
+            crate::rumors::publish::show_last_in_farewell(&mut self.cx, &self.members, &mut self.rumors, queued);
+        }
+    }
+
     /// Makes room for a bulk rumor of this length as for an urgent one, because such a one waits behind it.
     #[cfg(feature = "net")]
     pub(crate) fn make_room_for_rumor(&mut self, now: crate::Instant, len: usize) {

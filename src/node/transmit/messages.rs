@@ -30,6 +30,9 @@ impl Node {
             Message::Leave { nonce } => {
                 let leave = RawLeave::new(self.members.table.get(LOCAL_SLOT).incarnation, nonce);
                 self.cx.put(writer, Kind::Leave, &leave);
+                if self.rumors.confirmed.is_in_farewell {
+                    self.rumors.write_own_digest(&mut self.cx, writer);
+                }
                 self.write_keys_kept(writer);
             }
             Message::Hello { nonce } => {

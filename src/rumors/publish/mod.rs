@@ -250,7 +250,8 @@ impl Rumors {
             let is_settled = now >= active_at.max(published_at) + members.settle_time();
             return (if is_settled { Confirmation::Held } else { Confirmation::Awaited }, None);
         }
-        if members.roster.up_len() == 0 || now >= active_at + members.settle_time() + cx.params.ack_ceiling * 2 {
+        // A member that is silent may only pause, so the wait lasts as long as one counts as up.
+        if members.roster.up_len() == 0 {
             return (Confirmation::Missing, None);
         }
         let mut peer = [MemberSlot::NONE];
@@ -289,11 +290,30 @@ pub(crate) struct Confirmed {
     arrived: u64,
     /// The last time at which a member was asked for its digest.
     asked_at: Instant,
+    /// Whether the farewells of this node carry its own digest.
+    pub is_in_farewell: bool,
 }
 
 impl Confirmed {
-    pub(super) const NONE: Self =
-        Self { sequence: 0, lacked_at: Instant::EARLIEST, arrived: 0, asked_at: Instant::EARLIEST };
+    pub(super) const NONE: Self = Self {
+        sequence: 0,
+        lacked_at: Instant::EARLIEST,
+        arrived: 0,
+        asked_at: Instant::EARLIEST,
+        is_in_farewell: false,
+    };
+}
+
+/// Lets the farewells of a leaving node show its last rumor, so that members report those that they never get. The program
+/// has published `queued` more, which this node has not taken.
+#[cfg(feature = "net")]
+pub(crate) fn show_last_in_farewell(cx: &mut Context, members: &Members, rumors: &mut Rumors, queued: u32) {
+    let Some(own) = rumors.origins.find(cx.me.id, cx.me.boot.tag()) else { return };
+    if queued > 0 {
+        rumors.skip_earlier_rumors(cx, own, rumors.last_own() + u64::from(queued));
+        rumors.note_origin_change(cx, members, own);
+    }
+    rumors.confirmed.is_in_farewell = true;
 }
 
 /// The maximum number of marks. Each says how many rumors this node had published at some time.

@@ -10,7 +10,7 @@ use crate::events::{Event, Notice};
 use crate::net::channels::deliveries::Marker;
 use crate::net::socket::buffers::Buffers;
 use crate::net::values::Change;
-use crate::types::{Instant, Span};
+use crate::types::{Instant, Phase, Span};
 
 /// The highest number of deliveries that have waited in the node, and are queued after one input.
 const WAITING_PER_INPUT: usize = 256;
@@ -20,6 +20,9 @@ const CLOSED_WITHIN: Span = Span::millis(500);
 impl Endpoint {
     /// Takes the output of the node after an input: datagrams go into the outgoing batch, events into the queues.
     pub(crate) fn take_output(&mut self, now: Instant, buffers: &mut Buffers) {
+        if self.node.phase() == Phase::Leaving {
+            self.node.show_last_rumor(self.publications.len());
+        }
         // Measure the time to write datagrams only after the first input of each round, because reading the clock twice
         // after every input would cost too much.
         let began = (!self.encode_measured).then(|| self.shared.now());
