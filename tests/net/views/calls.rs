@@ -395,7 +395,7 @@ fn a_fold_keeps_the_value() {
         wait(&a, "the addition arrives", |view| view.get("hits").and_then(ViewValue::parse) == Some(added));
         writer.shutdown(PATIENCE);
     }
-    a.add("hits", 1).expect("room");
+    until("the fold has made room", || a.add("hits", 1).is_ok());
     a.stop();
     let sums: Vec<Option<u32>> = sums.join().expect("no panic");
     assert!(sums.is_sorted() && sums.last() == Some(&Some(added + 1)), "{sums:?}");
