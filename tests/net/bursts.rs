@@ -154,13 +154,15 @@ fn members_report_the_rumors_that_a_hasty_leave_has_not_sent() {
     let [a, b] = pair(&config, &Options { publications: COUNT as usize, rumors: 8_192, ..defaults() });
     (0..COUNT).for_each(|_| _ = a.try_publish(Topic::new("t"), Class::Urgent, &[0; 64]).expect("room"));
     drop(a);
-    let (mut next, mut lost) = (2, 0);
-    while next <= COUNT + 1 {
-        match b.next_rumor(PATIENCE) {
-            Some(Delivery::Rumor(rumor)) if rumor.id.sequence == next => next += 1,
-            Some(Delivery::Lost { from, to, .. }) if from == next => (next, lost) = (to + 1, lost + to + 1 - from),
-            other => panic!("{next}: {other:?}"),
-        }
+    // A report can come before earlier rumors that were held back.
+    let (mut open, mut delivered): (std::collections::BTreeSet<u64>, _) = ((2..=COUNT + 1).collect(), Vec::new());
+    while !open.is_empty() {
+        let mut sequences = match b.next_rumor(PATIENCE) {
+            Some(Delivery::Rumor(rumor)) => *delivered.push_mut(rumor.id.sequence)..=rumor.id.sequence,
+            Some(Delivery::Lost { from, to, .. }) => from..=to,
+            other => panic!("{} are open: {other:?}", open.len()),
+        };
+        assert!(sequences.all(|sequence| open.remove(&sequence)), "each one counts once");
     }
-    assert!(lost > 0 && next == COUNT + 2, "{lost} lost, up to {next}");
+    assert!(delivered.is_sorted() && delivered.len() < COUNT as usize);
 }
