@@ -225,10 +225,13 @@ pub(crate) fn hand_over_briefly(shared: &Shared) {
 pub(crate) fn say_farewell(shared: &Arc<Shared>) {
     let began = std::time::Instant::now();
     hand_over_briefly(shared);
+    // After a failed handover the farewell shows the unsent rumors, and may be lost behind the sent ones. So it gets the time to be repeated.
+    let is_cut_short = shared.departure.handover_result() == Some(false);
     ending::leave(shared);
     poll_until(FAREWELL_WITHIN.saturating_sub(began.elapsed()), || match shared.vitals.phase_after_round() {
-        Phase::Leaving | Phase::Left => Some(()),
-        Phase::Idle | Phase::Joining | Phase::Joined => shared.has_stopped().then_some(()),
+        Phase::Leaving if !is_cut_short => Some(()),
+        Phase::Left => Some(()),
+        Phase::Idle | Phase::Joining | Phase::Joined | Phase::Leaving => shared.has_stopped().then_some(()),
     });
 }
 
