@@ -33,7 +33,7 @@ const BYTES_UNDER_WAY_MIN: u64 = 96_000;
 /// The range of the least window of one stream, in bytes on the wire.
 const LEAST_WINDOW: (u64, u64) = (2_800, 12_000);
 /// A window that the stream does not fill grows only to this many least ones, since nothing shows that the link takes more.
-const UNTRIED_WINDOWS: u64 = 4;
+const UNTRIED_WINDOWS: u64 = 2;
 /// A wait shows congestion if it takes a gossip interval divided by the first number, and the second one of travel times.
 const TIMEOUT_PART: u32 = 4;
 const TIMEOUT_HOPS: u32 = 4;
@@ -126,7 +126,7 @@ impl Congestion {
         } else if waited_from.is_some_and(|at| has_gap || self.waited_until.since(at) > timeout) {
             (self.window, self.shrunk_at) = (self.window / 2, own.last);
         } else if waited_from.is_some() || self.window < min * UNTRIED_WINDOWS {
-            self.window += self.window.div_ceil(if self.shrunk_at == 0 { 4 } else { 16 });
+            self.window += self.window.div_ceil(if self.shrunk_at == 0 { 8 } else { 16 });
         }
         self.window = self.window.max(min).min(max);
     }
