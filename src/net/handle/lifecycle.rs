@@ -219,13 +219,13 @@ pub(crate) fn hand_over_briefly(shared: &Shared) {
     }
 }
 
-/// Makes a node leave and then end, without waiting for the end. Returns when the farewell is sent, not when it is
-/// acknowledged. It must wait that long: the process may exit right afterwards, and then nobody could send the
-/// farewell.
+/// Makes a node leave and then end, without waiting for the end. Returns when the farewell is sent, since the process may
+/// exit right afterwards.
 pub(crate) fn say_farewell(shared: &Arc<Shared>) {
     let began = std::time::Instant::now();
     hand_over_briefly(shared);
-    // After a failed handover the farewell shows the unsent rumors, and may be lost behind the sent ones. So it gets the time to be repeated.
+    // After a failed handover, only the farewell tells the members of the unsent rumors. A full link may drop it, so
+    // wait until it is acknowledged or has been repeated.
     let is_cut_short = shared.departure.handover_result() == Some(false);
     ending::leave(shared);
     poll_until(FAREWELL_WITHIN.saturating_sub(began.elapsed()), || match shared.vitals.phase_after_round() {
