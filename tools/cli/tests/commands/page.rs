@@ -2,6 +2,8 @@
 //! faulty links, and `tools/agent/tests/page.js` the page itself.
 
 use std::net::SocketAddr;
+use std::sync::mpsc;
+use std::thread;
 use std::time::Instant;
 
 use bruit::Profile;
@@ -184,15 +186,14 @@ fn links_are_tested_only_on_request_and_at_a_bounded_rate() {
     let programs = ["p", "q"].map(|name| program(name, &a));
     a.wait(&["--members", "3"]);
     let addr = address(&a);
-    let offers = || {
-        let counters = programs[0].stats().counters;
-        counters.iter().find(|(name, _)| *name == "questions_without_handler").expect("a counter").1
-    };
+    // `p` takes the calls itself, to tell them from the agent's other questions. `q` has no handler.
+    let (calls, (tell, called)) = (programs[0].answer("bruit.links.call").expect("a free topic"), mpsc::channel());
+    thread::spawn(move || calls.for_each(|call| _ = tell.send(call.reply(""))));
     for path in ["/", "/status.json", "/metrics", "/members/p.json", "/keys.json"] {
         assert_eq!(get(&addr, path).status, 200, "{path}");
     }
     let began = Instant::now();
-    assert_eq!(offers(), 0);
+    assert!(called.try_recv().is_err(), "nobody has asked for the links");
     assert_eq!(read(&addr, "/links.json"), json!({"schema": 1, "rounds": 0, "age_ms": null, "picture": null}));
 
     // Programs without an agent answer calls, but make none.
@@ -201,7 +202,7 @@ fn links_are_tested_only_on_request_and_at_a_bounded_rate() {
     let members = [member("a", "reported"), member("p", "no_agent"), member("q", "no_agent")];
     let picture = json!({"total": 3, "members": members, "links": links, "findings": []});
     until("the picture is complete", || read(&addr, "/links.json")["picture"] == picture);
-    until("the program was called", || offers() > 0);
+    until("the program was called", || called.try_recv().is_ok());
     let rounds = (0..200).filter_map(|_| read(&addr, "/links.json")["rounds"].as_u64()).max().expect("a number");
     assert!(rounds <= 1 + began.elapsed().as_secs() / 5, "{rounds} rounds in {:?}", began.elapsed());
 }
