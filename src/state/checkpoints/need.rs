@@ -14,7 +14,7 @@ use crate::state::shared::writer_logs::ERA_MAX;
 use crate::state::store::{Budget, LogId, LogKind, Stop, Store, Tour, sample_logs};
 use crate::types::{BootId, Instant};
 
-/// A fold begins when this much of a limit is used. `docs/keys.md`, `docs/monitoring.md` and `docs/protocol.md` say so,
+/// A fold begins when this much of a limit is used. `docs/keys.md` and `docs/monitoring.md` say so,
 /// as "three quarters". The tests below and `tests/state/stranded.rs` fill their stores to this level.
 const FOLD_AT_PERCENT: u64 = 75;
 /// A fold must free at least one in this many entries, unless writes are being refused.
