@@ -18,8 +18,7 @@ const INTRODUCTION: &str = r#"# Settings
 This page lists every setting of `bruit agent`. Most clusters need only [`name`](#name), [`join`](#join), [`cluster`](#cluster),
 [`key_file`](#key_file) and [`data_dir`](#data_dir). [Tuning](tuning.md) says when to change others.
 
-A flag takes precedence over a variable of the environment, a variable over the [configuration file](agent.md#configuration), and the file over
-the [profile](#profile). `bruit config check` shows each value and where it comes from, and reports all mistakes.
+A setting comes from [a flag, a variable, the configuration file or the profile](agent.md#configuration).
 
 ```toml
 join = ["seed-1", "seed-2:4100"]   # BRUIT_JOIN=seed-1,seed-2:4100
