@@ -8,6 +8,7 @@
 
 use std::time::{Duration, Instant};
 
+use bruit::internals::net::fresh_boot;
 use bruit::net::{self, Options};
 use bruit::owners::{Candidate, Owner, choose};
 use bruit::{Config, Identity, Limits, Name, NodeId, Params, Profile, Voters};
@@ -15,7 +16,7 @@ use criterion::{Criterion, criterion_group, criterion_main};
 
 fn fence(c: &mut Criterion) {
     let addr = "127.0.0.1:0".parse().expect("an address");
-    let (name, boot) = (Name::new("only").expect("a name"), net::fresh_boot().expect("random bits"));
+    let (name, boot) = (Name::new("only").expect("a name"), fresh_boot().expect("random bits"));
     let identity = Identity { name, cluster: "fence", addr, boot, zone: "", tags: &[] };
     let params = Params::new(&Config::new(Profile::Local), &Limits::for_members(8)).expect("consistent").unsealed();
     let params = params.with_fence(Voters::new(1).expect("not 0"), Duration::from_secs(5)).expect("long enough");

@@ -143,14 +143,14 @@ mod text;
 mod types;
 pub mod wire;
 
-pub use averaging::{Aggregate, Estimate, Sketch};
+pub use averaging::{Aggregate, Sketch};
 pub use config::{
     Applicant, Config, FastSuspicion, Identity, Limits, Params, Profile, QUESTION_PAYLOAD_MAX, QuestionLimits, Rule,
-    RumorStart, SeenVoters, Sends, Standing, Voters, VotersError, ZoneLink, ZoneLinks,
+    RumorStart, Sends, Standing, Voters, ZoneLink, ZoneLinks,
 };
 pub use events::{Capacity, Event, JoinRefusal, Key, MemberRef, Notice, RumorRef, StateRef, Stranded};
 pub use measure::{Counters, Summary};
-pub use members::{MemberView, TagKey, TagsError, ZoneTraffic, ZoneView};
+pub use members::{MemberView, TagKey, TagsError};
 pub use node::{Handover, Input, Node, SnapshotPart, Transmit};
 pub use proposals::{ConsensusGroup, Proposal, ProposalOutcome, ProposalRules, Proposals};
 pub use questions::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bruit::internals::net::fresh_boot;
 use bruit::net::{self, Delivery, Handle, Options};
 use bruit::{Class, Identity, Name, Order};
 use crossbeam_channel::{Receiver, Sender, TryRecvError};
@@ -26,7 +27,7 @@ pub fn bruit(spin: Duration) -> Game {
 
 fn node(name: &str, seeds: &[SocketAddr], spin: Duration) -> Handle {
     let name = Name::new(name).expect("a short name");
-    let boot = net::fresh_boot().expect("random bits");
+    let boot = fresh_boot().expect("random bits");
     let identity = Identity { name, cluster: "hop", addr: LOOPBACK, boot, zone: "", tags: &[] };
     let options = Options { bind: LOOPBACK, spin, publications: QUEUE, ..Options::default() };
     let handle = net::start(params(), &identity, seeds, &options).expect("a node on a free port");

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use engine::Params;
 use engine::internals::key_text::parse;
-use engine::net::key_file;
+use engine::internals::net::key_file;
 use engine::seal::Sealing;
 use zeroize::Zeroizing;
 

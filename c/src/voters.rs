@@ -2,7 +2,7 @@
 
 use std::ffi::c_char;
 
-use engine::net::SetVotersError;
+use engine::internals::net::SetVotersError;
 use engine::{NodeId, Voters};
 
 use crate::arguments::{optional_text, text, value};

@@ -258,7 +258,7 @@ impl Params {
     ///
     /// Set the same voters and the same `ttl` at every voter, and at every node that needs a fence. Members without
     /// these settings give no votes. The node asks each voter more than three times in each `ttl`, so a few voters are
-    /// better than many. Voters may come and go one at a time; see [`Node::set_voters`](crate::Node::set_voters).
+    /// better than many. Voters may come and go one at a time.
     ///
     /// # Errors
     /// If `ttl` is shorter than `probe_interval` or longer than `down_retention`.

@@ -130,6 +130,7 @@ impl Voters {
 
     /// Counts the voters among all members that a node knows, itself included. Each member is given by its state and
     /// its tags. The count ignores seats and forgotten voters, unlike that of a node.
+    #[doc(hidden)]
     pub fn seen<'a, T>(&self, members: impl IntoIterator<Item = (State, T)>) -> SeenVoters
     where
         T: IntoIterator<Item = (&'a str, &'a str)>,

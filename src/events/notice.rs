@@ -166,7 +166,7 @@ pub enum Notice {
         /// The id of the key with which the member seals.
         key: KeyId,
     },
-    /// The user had no [default key](crate::seal::default_key_path), so one was made for this node. Other hosts need a
+    /// The user had no default key, so one was made for this node. Other hosts need a
     /// copy of its file. This notice is not repeated.
     KeyMade,
     /// The program has created this node a second ago, and has not called [`Node::join`](crate::Node::join). The node

@@ -7,13 +7,23 @@ pub mod wire;
 #[cfg(feature = "sim-hooks")]
 pub use hooks::*;
 
-pub use crate::config::{ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX};
+pub use crate::averaging::Estimate;
+pub use crate::config::{
+    ACCUSERS_MAX, DIRECT_PINGS_MAX, FANOUT_MAX, HELPER_ROUNDS_MAX, HELPERS_MAX, SeenVoters, VotersError,
+};
 pub use crate::measure::{Histogram, NodeHistograms, Refused};
-pub use crate::members::Tags;
+pub use crate::members::{Tags, ZoneTraffic, ZoneView};
 pub use crate::node::{SnapshotStatus, extensions};
 pub use crate::seal::cipher::TAG_LEN;
 pub use crate::state::{Folding, Inability};
+pub use crate::text::key_path::default_key_path;
 pub use crate::types::{PLAUSIBLE_LIVES, Rng};
+
+/// The private parts of the event loop and its handle.
+#[cfg(feature = "net")]
+pub mod net {
+    pub use crate::net::internals::*;
+}
 
 /// The text of a key file.
 #[cfg(feature = "seal")]

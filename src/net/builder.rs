@@ -98,7 +98,8 @@ impl Builder {
 
     /// Sets the address and port to listen on. For port 0, the system chooses a port.
     ///
-    /// Default: `0.0.0.0:4100`, or `[::]:4100` if the seeds or the advertised address [need IPv6](default_bind).
+    /// Default: `0.0.0.0:4100`, or `[::]:4100` if the advertised address is one of IPv6, or if this host can reach
+    /// the seeds only over IPv6.
     pub fn bind(mut self, addr: SocketAddr) -> Self {
         (self.options.bind, self.is_bound) = (addr, true);
         self
@@ -203,7 +204,7 @@ impl Builder {
 
     /// Gives the node the secret key of its cluster, with which it [encrypts](crate::seal) its datagrams.
     ///
-    /// Default: the user's [default key](crate::net::DefaultKey), `~/.config/bruit/cluster.key`. A node whose seeds are
+    /// Default: the user's [default key](Params::with_default_key), `~/.config/bruit/cluster.key`. A node whose seeds are
     /// all on loopback makes that file if it is missing. Other hosts need a copy of it.
     #[cfg(feature = "seal")]
     pub fn key(mut self, key: crate::seal::Key) -> Self {
@@ -388,7 +389,8 @@ impl Builder {
         match (&self.host, lookup) {
             (Some(host), _) => Ok(params.with_sealing(host.key().into())?),
             (None, Some(lookup)) => {
-                Ok(crate::net::DefaultKey::open_resolving(lookup.seeds(), lookup.resolver())?.add_to(params)?)
+                Ok(crate::net::default_key::DefaultKey::open_resolving(lookup.seeds(), lookup.resolver())?
+                    .add_to(params)?)
             }
             (None, None) => params.with_default_key(&self.seeds),
         }

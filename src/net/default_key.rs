@@ -13,14 +13,11 @@ use crate::net::error::StartError;
 use crate::net::key_file;
 use crate::net::seeds::{ANSWER_WITHIN, Resolver, Seed};
 use crate::net::system::folders::{create_private_file, create_private_folder, sync_folder};
-use crate::seal::{Key, Keyring, Sealing, default_key_path, key_text};
+use crate::seal::{Key, Keyring, Sealing, key_text};
+use crate::text::key_path::default_key_path;
 use crate::types::{BootId, ConfigError};
 
-/// The key of all nodes of a user that are given no other: the file `bruit/cluster.key` in `$XDG_CONFIG_HOME`, or else
-/// in `~/.config`. Agents and programs in Rust, Python and C share it. Other hosts need a copy.
-///
-/// A missing file is made only for a node whose seeds, if it has any, are all on loopback. A new key would lock any
-/// other node out of its cluster. Only the user can read the file, and nodes that start together get the same key.
+/// The key of all nodes of a user that are given no other. [`Params::with_default_key`] has the rules.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DefaultKey {
@@ -81,12 +78,18 @@ impl DefaultKey {
 }
 
 impl Params {
-    /// Gives a node with these seeds the user's [default key](DefaultKey), unless it has keys or is
-    /// [unsealed](Params::unsealed). A program with its own event loop calls this; a [`Builder`](super::Builder) does
-    /// so itself. If the file is made, the node reports [`Notice::KeyMade`](crate::Notice::KeyMade).
+    /// Gives a node with these seeds the user's default key, unless it has keys or is [unsealed](Params::unsealed). A
+    /// program with its own event loop calls this; a [`Builder`](super::Builder) does so itself.
+    ///
+    /// The default key is the file `bruit/cluster.key` in `$XDG_CONFIG_HOME`, or else in `~/.config`. Agents and
+    /// programs in Rust, Python and C share it. Other hosts need a copy.
+    ///
+    /// A missing file is made only for a node whose seeds, if it has any, are all on loopback. A new key would lock any
+    /// other node out of its cluster. The node then reports [`Notice::KeyMade`](crate::Notice::KeyMade). Only the user
+    /// can read the file, and nodes that start together get the same key.
     ///
     /// # Errors
-    /// As [`DefaultKey::open`] and [`Params::with_sealing`].
+    /// A [`DefaultKeyError`], see [`StartError::key_error`], or as [`Params::with_sealing`].
     pub fn with_default_key(self, seeds: &[SocketAddr]) -> Result<Self, StartError> {
         if self.lacks_key() { Ok(DefaultKey::open(seeds)?.add_to(self)?) } else { Ok(self) }
     }
@@ -123,7 +126,7 @@ fn make(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// The reason why a node cannot have the [`DefaultKey`].
+/// The reason why a node cannot have the [default key](Params::with_default_key).
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum DefaultKeyError {

@@ -26,6 +26,7 @@
 
 // Each part uses only those in the lines below it:
 //
+//   internals    lists the private parts that the tools need
 //   builder      starts a node with defaults
 //   event_loop   drives the nodes
 //   default_key  reads or makes the key of the user;  key_file: reads a file with keys
@@ -43,16 +44,16 @@ mod default_key;
 mod error;
 mod event_loop;
 mod handle;
+pub(crate) mod internals;
 #[cfg(feature = "seal")]
-#[doc(hidden)]
-pub mod key_file;
+mod key_file;
 mod lock_free;
 #[cfg(all(test, unix))]
 #[path = "../../tests/common/not_run.rs"]
 mod not_run;
 mod options;
 mod scheduling;
-pub mod seeds;
+mod seeds;
 mod socket;
 mod system;
 mod values;
@@ -62,28 +63,19 @@ mod wakeups;
 pub use builder::Builder;
 pub use channels::storage::Storage;
 #[cfg(feature = "seal")]
-pub use default_key::{DefaultKey, DefaultKeyError};
+pub use default_key::DefaultKeyError;
 pub use error::{CommandError, SetSealingError, SetTagsError, StartError};
-#[doc(hidden)]
-pub use error::{SetAddrError, SetVotersError};
-pub use event_loop::{Loop, Loops, fresh_boot, start, start_with, start_with_data_dir};
+pub use event_loop::{Loop, Loops, start, start_with, start_with_data_dir};
 pub use handle::{
     Answers, Asked, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, MemberKeys, Questions,
     RumorReader, Shutdown,
 };
-#[doc(hidden)]
-pub use handle::{KeyOp, KeyWrite, PendingWrite, Tap, Waiter};
-pub use options::{BATCH_MAX, Dscp, DscpError, Options};
+pub use options::{Dscp, DscpError, Options};
 pub use scheduling::Scheduling;
-pub use system::address::{default_bind, reaches, source_towards};
 pub use values::{
     Answer, Change, Contributed, Delivery, Fence, Figure, Info, IoMode, Member, Merged, Rumor, SharedKey, Stats,
     Surveyed, Usage, Value,
 };
-#[doc(hidden)]
-pub use values::{Ranges, Setup, Suspicion, Zone};
-#[doc(hidden)]
-pub use view::DEPARTURE_KEY;
 #[cfg(feature = "serde")]
 pub use view::json::Json;
 pub use view::member::ViewMember;

@@ -9,7 +9,7 @@ use core::time::Duration;
 use crate::types::{ConfigError, in_range};
 
 /// The highest value of [`Options::batch`]: the kernel takes no more datagrams in one call (UIO_MAXIOV).
-pub const BATCH_MAX: usize = 1_024;
+const BATCH_MAX: usize = 1_024;
 
 /// The settings of a node's socket and its event loop.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -114,6 +114,7 @@ pub enum Input<'a> {
     ///
     /// As long as any member contributes to any average, this costs each member 2 datagrams per gossip interval, and up
     /// to 6 under heavy loss.
+    #[doc(hidden)]
     Contribute {
         /// The name of the average: 1 to [`KEY_MAX`](crate::KEY_MAX) bytes.
         name: &'a [u8],

@@ -1,11 +1,10 @@
-//! The key that all nodes of a cluster share, its id, and the place of the user's default key.
+//! The key that all nodes of a cluster share, and its id.
 
 #[cfg(feature = "seal")]
 pub use text::KeyError;
 
 use core::fmt;
 use core::num::NonZeroU8;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::cipher::{Cipher, Nonce, Secret, TAG_LEN};
@@ -297,17 +296,6 @@ mod text {
         }
         Key::for_cipher(cipher, &bytes)
     }
-}
-
-/// Returns the path of the user's default key: `bruit/cluster.key` in `$XDG_CONFIG_HOME`, or else in `~/.config`.
-/// Returns `None` if the environment names neither folder by an absolute path.
-#[must_use]
-pub fn default_key_path() -> Option<PathBuf> {
-    // Not `std::env::home_dir`: it may load modules of the C library, which crashes a static program.
-    let folder = |variable| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
-    let home = || folder(if cfg!(windows) { "USERPROFILE" } else { "HOME" });
-    let config = folder("XDG_CONFIG_HOME").or_else(|| Some(home()?.join(".config")))?;
-    Some(config.join("bruit").join("cluster.key"))
 }
 
 #[cfg(all(test, feature = "seal"))]

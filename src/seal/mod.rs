@@ -6,7 +6,7 @@
 //! the keys and the switches to a node.
 //!
 //! Every node has a key, unless its program says [`unsealed`](crate::Params::unsealed). A node that `net` starts
-//! without one takes the user's [default key](default_key_path).
+//! without one takes the user's default key, see `Params::with_default_key`.
 //!
 //! ```
 //! # #[cfg(feature = "seal")]
@@ -48,7 +48,7 @@ mod window;
 
 pub use cipher::Cipher;
 pub(crate) use cipher::{Nonce, TAG_LEN};
-pub use key::{Key, KeyId, default_key_path};
+pub use key::{Key, KeyId};
 pub use keyring::{KEYS_MAX, Keyring, KeyringError, Sealing};
 pub use removal::KeyFingerprint;
 pub(crate) use window::{Arrival, Verdict, Windows};

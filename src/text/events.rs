@@ -228,7 +228,7 @@ impl fmt::Display for Notice {
             Self::KeyMade => write!(
                 f,
                 "made the key {}, which all nodes of this user share; other hosts need a copy of that file",
-                crate::seal::default_key_path().unwrap_or_default().display()
+                super::key_path::default_key_path().unwrap_or_default().display()
             ),
             Self::JoinMissing => f.write_str(
                 "this node is idle, and drops all datagrams; call `Node::join`, without seeds to found a cluster",

@@ -2,6 +2,7 @@
 //! formats for people, such as JSON, have the same text.
 
 mod events;
+pub(crate) mod key_path;
 #[cfg(feature = "serde")]
 pub(crate) mod serde_forms;
 #[cfg(test)]

@@ -3,7 +3,8 @@
 use std::borrow::Borrow;
 use std::net::SocketAddr;
 
-use bruit::net::{self, Builder, Handle, Options, Stats};
+use bruit::internals::net::fresh_boot;
+use bruit::net::{Builder, Handle, Options, Stats};
 use bruit::wire::State;
 use bruit::{Identity, Profile};
 
@@ -28,7 +29,7 @@ pub fn on_loopback() -> Options {
 
 /// Returns the identity of a new instance, without a zone or tags.
 pub fn fresh_identity<'a>(name: &str, cluster: &'a str, addr: SocketAddr) -> Identity<'a> {
-    identity(name, cluster, addr, net::fresh_boot().expect("random bits"))
+    identity(name, cluster, addr, fresh_boot().expect("random bits"))
 }
 
 /// Returns the builder of a node with the [`key`] of the tests.

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use bruit::{Config, Instant, NodeId, Phase, Profile, Span, Standing, Voters, VotersError};
+use bruit::internals::VotersError;
+use bruit::{Config, Instant, NodeId, Phase, Profile, Span, Standing, Voters};
 use bruit_sim::{Death, HostId, Spec, World};
 
 use crate::common::clusters::form;

@@ -187,6 +187,10 @@ fn the_default_address_follows_the_family_of_the_seeds() {
     ];
     for (advertised, seeds, expected) in cases {
         let seeds: Vec<_> = seeds.iter().map(|seed| at(seed)).collect();
-        assert_eq!(bruit::net::default_bind(7, advertised.map(at), &seeds), at(expected), "{advertised:?} {seeds:?}");
+        assert_eq!(
+            bruit::internals::net::default_bind(7, advertised.map(at), &seeds),
+            at(expected),
+            "{advertised:?} {seeds:?}"
+        );
     }
 }

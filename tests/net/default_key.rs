@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Barrier;
 
-use bruit::net::{self, Builder, DefaultKey, DefaultKeyError, Handle, StartError};
+use bruit::internals::net::DefaultKey;
+use bruit::net::{self, Builder, DefaultKeyError, Handle, StartError};
 use bruit::testing::{self, Network};
 use bruit::{Notice, Profile};
 

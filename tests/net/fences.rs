@@ -2,10 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use bruit::internals::net::SetVotersError;
+use bruit::internals::{SeenVoters, VotersError};
 use bruit::net::{self, Handle};
 #[cfg(feature = "testing")]
 use bruit::testing::{self, Network};
-use bruit::{Notice, Profile, SeenVoters, Voters, VotersError};
+use bruit::{Notice, Profile, Voters};
 
 use crate::common::params::params;
 use crate::common::real::{fresh_identity, loopback, on_loopback};
@@ -60,7 +62,7 @@ fn nodes_without_fence_settings_hold_none() {
     until("it is a member", || a.info().phase == bruit::Phase::Joined);
     assert!(!a.fence().is_valid() && a.fence().remaining().is_zero());
     let refused = a.set_voters(Voters::new(3).expect("not 0"));
-    assert_eq!((refused, a.seen_voters()), (Err(net::SetVotersError::Voters(VotersError::Undeclared)), None));
+    assert_eq!((refused, a.seen_voters()), (Err(SetVotersError::Voters(VotersError::Undeclared)), None));
 }
 
 #[cfg(feature = "testing")]

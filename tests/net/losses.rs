@@ -1,7 +1,7 @@
 //! Tests that the event loop reports what it cannot pass on.
 
 use bruit::Notice;
-use bruit::net::Tap;
+use bruit::internals::net::Tap;
 
 use crate::common::in_memory::in_memory;
 use crate::common::waiting::PATIENCE;

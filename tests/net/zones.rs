@@ -2,7 +2,8 @@
 
 use std::thread::JoinHandle;
 
-use bruit::net::{Delivery, Handle, Loop, Options, Zone};
+use bruit::internals::net::Zone;
+use bruit::net::{Delivery, Handle, Loop, Options};
 use bruit::{Class, Identity, Order, Params, Profile, Topic};
 
 use crate::common::params::params;

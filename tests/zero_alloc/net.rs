@@ -12,7 +12,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use bruit::net::{self, Delivery, Handle, Incoming, Loop, Loops, Options};
+use bruit::internals::net::Tap;
+use bruit::net::{Delivery, Handle, Incoming, Loop, Loops, Options};
 use bruit::wire::{MAX_MAX_DATAGRAM, State};
 use bruit::{Class, Config, DropReason, Identity, Limits, Order, Params, Profile, Question, Topic, Voters, Write};
 
@@ -122,7 +123,7 @@ fn running_loops_never_allocate() {
     // One node has a reader that sleeps in a call, and one a reader that would sleep on a file descriptor.
     let (sleeps, polls) = (nodes[2].clone(), nodes[3].readiness().expect("a pipe"));
     let sleeper = std::thread::spawn(move || sleeps.incoming().count());
-    let tap = net::Tap::open(&nodes[4]).expect("the first");
+    let tap = Tap::open(&nodes[4]).expect("the first");
     while tap.set_watched(b"", true).is_err() {
         assert!(began.elapsed() < PATIENCE, "the node must take the watch");
     }

@@ -12,7 +12,8 @@ use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
-use bruit::net::{Handle, Incoming, Waiter};
+use bruit::internals::net::Waiter;
+use bruit::net::{Handle, Incoming};
 use tokio::sync::Notify;
 
 use crate::poll::poll_queues;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::net::{CommandError, Handle, PendingWrite, View, ViewValue};
+use bruit::internals::net::PendingWrite;
+use bruit::net::{CommandError, Handle, View, ViewValue};
 use bruit::{MergeRule, SharedOp};
 
 use crate::Node;

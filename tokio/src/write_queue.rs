@@ -10,7 +10,8 @@ use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use bruit::net::{CommandError, PendingWrite};
+use bruit::internals::net::PendingWrite;
+use bruit::net::CommandError;
 use tokio::sync::oneshot;
 
 /// A task polls this long for the result of a write. A sleeping event loop needs about half of it to wake up.

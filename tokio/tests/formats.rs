@@ -4,12 +4,12 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use bruit::internals::NodeHistograms;
+use bruit::internals::{Estimate, NodeHistograms};
 use bruit::net::{Builder, Change, Loops, Options, Shutdown};
 use bruit::seal::{self, Cipher, KeyId, SealDrops};
 use bruit::wire::Progress;
 use bruit::{
-    Aggregate, BootId, Capacity, Class, ClusterKey, Config, Counters, Estimate, Event, Identity, Incarnation, Instant,
+    Aggregate, BootId, Capacity, Class, ClusterKey, Config, Counters, Event, Identity, Incarnation, Instant,
     JoinRefusal, KEY_MAX, Key, Limits, MemberRef, MergeRule, Name, Node, NodeId, Params, Profile, Proposal,
     ProposalOutcome, ProposalRules, Publication, Rule, RumorStart, Sends, Severity, Topic, Voters, Write, ZoneLink,
     ZoneLinks,

@@ -71,12 +71,12 @@ pub fn fresh_boot() -> Result<BootId, StartError> {
 ///
 /// ```no_run
 /// use bruit::net::{self, Loop, Options};
-/// use bruit::{Config, Identity, Name, Params};
+/// use bruit::{BootId, Config, Identity, Name, Params};
 /// # fn main() -> Result<(), Box<dyn core::error::Error>> {
 /// let options = Options { bind: "127.0.0.1:0".parse()?, ..Options::default() };
 /// let identity = |name: &str| -> Result<Identity<'static>, net::StartError> {
 ///     let name = Name::new(name).expect("short enough");
-///     Ok(Identity { name, cluster: "example", addr: options.bind, boot: net::fresh_boot()?, zone: "", tags: &[] })
+///     Ok(Identity { name, cluster: "example", addr: options.bind, boot: BootId::random(), zone: "", tags: &[] })
 /// };
 /// let params = || Params::try_from(Config::default());
 /// let (mut shared, first) = Loop::new(params()?, &identity("shard-0")?, &[], &options)?;

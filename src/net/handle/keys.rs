@@ -199,6 +199,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the node refuses the request, or the event loop does not accept or answer it.
+    #[doc(hidden)]
     pub fn watch_key(&self, key: &[u8]) -> Result<(), CommandError> {
         let key = key.to_vec();
         self.0.state.request(move |turn| turn.node.watch_key(turn.now, &key))
@@ -217,6 +218,7 @@ impl Handle {
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
     pub fn unwatch_key(&self, key: &[u8]) -> Result<(), CommandError> {
         let key = key.to_vec();
         self.0.state.call(move |turn| turn.node.unwatch_key(turn.now, &key))

@@ -1,7 +1,7 @@
 //! Seeds that are given by a host name.
 //!
 //! Programs use [`Builder::seed_name`](super::Builder::seed_name). The parts are public only for the agent, which has
-//! its own log and its own choice of addresses, and may change in any version.
+//! its own log and its own choice of addresses, and reaches them through `internals`.
 
 pub mod name;
 mod resolver;

@@ -36,6 +36,7 @@ impl Node {
 
     /// Returns this node's estimate of an averaged number, or `None` if no member is known to contribute to it. Every
     /// member has an estimate, whether it contributes or not.
+    #[doc(hidden)]
     #[must_use]
     pub fn estimate(&self, name: &[u8]) -> Option<Estimate> {
         self.averaging.estimate(&self.members, name)

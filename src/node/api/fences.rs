@@ -68,6 +68,7 @@ impl Node {
     ///
     /// # Errors
     /// If the node was started without voters, or if it has no room for that many members.
+    #[doc(hidden)]
     pub fn set_voters(&mut self, now: Instant, voters: &Voters) -> Result<(), VotersError> {
         self.set_now(now);
         let fences = self.fences.as_mut().ok_or(VotersError::Undeclared)?;

@@ -117,6 +117,7 @@ impl Node {
 
     /// Returns all zones, and at the end the members that are in no zone, if there are any. Each takes a look at all
     /// members.
+    #[doc(hidden)]
     pub fn zones(&self) -> impl Iterator<Item = ZoneView<'_>> {
         self.members.zone_views(&self.cx, self.members.table.slot_numbers())
     }

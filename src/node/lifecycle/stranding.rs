@@ -17,7 +17,7 @@ impl Node {
     /// Time does not end this state, nor does a restart from a [snapshot](Node::keep_snapshots). It ends when enough members
     /// are back or new, or with [`Node::remove_missing`].
     ///
-    /// With declared voters, a node is stranded while its [standing](crate::SeenVoters::standing) is the minority. A node
+    /// With declared voters, a node is stranded while its [standing](crate::Standing) is the minority. A node
     /// without voters, shared keys and snapshots has nothing to lose, and returns `None` once it has forgotten the dead.
     #[must_use]
     pub fn stranded(&self) -> Option<Stranded> {

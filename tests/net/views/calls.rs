@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bruit::net::{CommandError, Handle, KeyOp, KeyWrite, Loop, Merged, Options, View, ViewValue};
+use bruit::internals::net::{KeyOp, KeyWrite};
+use bruit::net::{CommandError, Handle, Loop, Merged, Options, View, ViewValue};
 use bruit::testing::{self, Network};
 use bruit::{Class, Identity, Limits, MergeRule, Order, Phase, Refusal, SharedOp, SharedWrite, Topic, Write};
 

@@ -33,7 +33,7 @@ fn key() -> Result<Option<&'static str>, Failure> {
 
 /// Returns a new key as hexadecimal digits.
 pub(crate) fn draw() -> Result<String, Failure> {
-    let part = |_| bruit::net::fresh_boot().map(|random| format!("{:016x}", random.as_u64()));
+    let part = |_| bruit::internals::net::fresh_boot().map(|random| format!("{:016x}", random.as_u64()));
     (0..4).map(part).collect::<Result<_, _>>().map_err(Failure::doing("making a key"))
 }
 

@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 use std::str::FromStr;
 
-pub use bruit::net::seeds::name::{DEFAULT_PORT, Seed};
-use bruit::net::seeds::name::{parse_ip, split, with_port};
+pub use bruit::internals::net::seeds::name::{DEFAULT_PORT, Seed};
+use bruit::internals::net::seeds::name::{parse_ip, split, with_port};
 
 /// The address at which an agent answers HTTP requests. Its port has no default, so that two agents on one host do not
 /// both try to use the same port.

@@ -1,6 +1,7 @@
 //! Derives the settings of an agent from a node that a program has started, so that tools can describe and compare them.
 
-use bruit::net::{Handle, Loops, Setup};
+use bruit::internals::net::Setup;
+use bruit::net::{Handle, Loops};
 use bruit::{Profile, ZoneLink};
 
 use super::{AgentProfile, Setting as _, Settings, ZoneSettings, compared, compared_defaults};

@@ -9,7 +9,7 @@ use crate::terminal::failure::{Code, Failure};
 use crate::terminal::input::{Input, is_pipe};
 use crate::terminal::{shell, text};
 pub use bruit::internals::key_text::{parse, write};
-use bruit::net::key_file::exposing_mode;
+use bruit::internals::net::key_file::exposing_mode;
 use bruit::seal::{Keyring, Sealing};
 use zeroize::Zeroizing;
 
@@ -83,7 +83,7 @@ pub fn text_of(stream: impl Read, name: &str) -> Result<Zeroizing<String>, Failu
 #[must_use]
 pub fn is_default(path: &Path) -> bool {
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    bruit::seal::default_key_path().is_some_and(|default| real(&default) == real(path))
+    bruit::internals::default_key_path().is_some_and(|default| real(&default) == real(path))
 }
 
 /// Returns the refusal to change the default key file at `path`.

@@ -12,7 +12,8 @@ use std::ops::Index;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::thread;
 
-use bruit::net::{self, Handle, Loop, Loops, Options, StartError};
+use bruit::internals::net::fresh_boot;
+use bruit::net::{Handle, Loop, Loops, Options, StartError};
 use bruit::{Identity, Name, Params};
 
 /// The address to bind for a node that may use any free port of the loopback interface.
@@ -154,7 +155,7 @@ impl Nodes {
     ) -> Result<Handle, StartError> {
         let seeds: Vec<SocketAddr> = self.iter().take(seeds).map(Handle::addr).collect();
         let Setup { cluster, tags, params, options, loops, .. } = self.setup.clone();
-        let identity = Identity { name, cluster, addr: bind, boot: net::fresh_boot()?, zone: "", tags };
+        let identity = Identity { name, cluster, addr: bind, boot: fresh_boot()?, zone: "", tags };
         let options = Options { bind, ..options };
         if let Some(prepared) = on {
             return prepared.event_loop.add(params, &identity, &seeds, &options);

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bruit::net::{Change, CommandError, Handle, Tap};
+use bruit::internals::net::Tap;
+use bruit::net::{Change, CommandError, Handle};
 use bruit::{Event, Notice};
 use serde_json::Value;
 

@@ -65,7 +65,7 @@ pub const fn phase(phase: Phase) -> &'static str {
 }
 
 /// Returns the description of a zone.
-pub fn zone(zone: bruit::net::Zone) -> Zone {
+pub fn zone(zone: bruit::internals::net::Zone) -> Zone {
     Zone {
         zone: zone.name,
         alive: zone.alive,

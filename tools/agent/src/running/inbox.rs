@@ -5,7 +5,7 @@ use std::sync::mpsc::{Sender, SyncSender, sync_channel};
 use std::time::Duration;
 
 use bruit::Event;
-use bruit::net::seeds::Found;
+use bruit::internals::net::seeds::Found;
 
 use crate::protocol::reloaded::Reloaded;
 use crate::protocol::view::Left;

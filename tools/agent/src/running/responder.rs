@@ -8,7 +8,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::JoinHandle;
 
 use bruit::QuestionError;
-use bruit::net::{Asked, DEPARTURE_KEY, Handle, Questions};
+use bruit::internals::net::DEPARTURE_KEY;
+use bruit::net::{Asked, Handle, Questions};
 
 use crate::protocol::load::QUESTION_TOPIC;
 use crate::running::membership::{departures, failures};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
 
-use bruit::net::seeds::Seeds;
+use bruit::internals::net::seeds::Seeds;
 
 use crate::config::AgentProfile;
 use crate::protocol::names::Names;

@@ -4,7 +4,8 @@
 
 use core::net::SocketAddr;
 
-use bruit::{ClusterKey, ConfigError, Input, Instant, Notice, Span, TagsError, Voters, VotersError};
+use bruit::internals::VotersError;
+use bruit::{ClusterKey, ConfigError, Input, Instant, Notice, Span, TagsError, Voters};
 
 use super::World;
 use crate::addresses::AddressOwner;

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use bruit::internals::default_key_path;
 use bruit::net::Loops;
-use bruit::seal::default_key_path;
 
 use super::default_folder::DefaultFolders;
 use crate::config::{AgentProfile, Flags, HttpAddr, LogFormat, MinorityWrites, Resolved, Setting, key_value, named};

@@ -7,8 +7,9 @@ use std::sync::mpsc::channel;
 use std::thread::JoinHandle;
 use std::{error, fmt};
 
-use bruit::net::seeds::{Resolver, Seeds};
-use bruit::net::{Handle, Tap};
+use bruit::internals::net::Tap;
+use bruit::internals::net::seeds::{Resolver, Seeds};
+use bruit::net::Handle;
 
 use super::listening::{Listening, control_paths};
 use super::start::{assemble, start_dispatch};

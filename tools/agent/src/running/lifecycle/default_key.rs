@@ -1,7 +1,8 @@
 //! Gives the user's default key to an agent that has no other.
 
-use bruit::net::seeds::Resolver;
-use bruit::net::{DefaultKey, DefaultKeyError};
+use bruit::internals::net::DefaultKey;
+use bruit::internals::net::seeds::Resolver;
+use bruit::net::DefaultKeyError;
 
 use crate::config::{Origin, Resolved};
 use crate::running::network::seeds;

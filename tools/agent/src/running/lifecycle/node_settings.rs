@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use bruit::net::{DefaultKeyError, Loop, Options, StartError, reaches};
+use bruit::internals::net::reaches;
+use bruit::net::{DefaultKeyError, Loop, Options, StartError};
 use bruit::seal::{Key, Sealing};
 use bruit::{BootId, Identity, Instant, Node, Params};
 

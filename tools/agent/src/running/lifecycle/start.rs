@@ -9,8 +9,9 @@ use std::thread::JoinHandle;
 
 use bruit::Params;
 use bruit::folder::FolderError;
-use bruit::net::seeds::{Found, Resolver, Seeds};
-use bruit::net::{self, Options, StartError};
+use bruit::internals::net::fresh_boot;
+use bruit::internals::net::seeds::{Found, Resolver, Seeds};
+use bruit::net::{Options, StartError};
 
 use super::agent::Agent;
 use super::args::Args;
@@ -191,7 +192,7 @@ fn start_node(
     log: &Log,
 ) -> Result<Context, Failure> {
     let tags = node_settings::tags(settings);
-    let identity = identity(settings, &tags, addr, net::fresh_boot().map_err(not_started)?)?;
+    let identity = identity(settings, &tags, addr, fresh_boot().map_err(not_started)?)?;
     let options = Options { bind: settings.bind, ..settings.net.clone() };
     let ended = Arc::new(AtomicBool::new(false));
     let (flag, main) = (Arc::clone(&ended), main.clone());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use bruit::net::seeds::Resolver;
+use bruit::internals::net::seeds::Resolver;
 use bruit::{Event, JoinRefusal};
 
 use super::agent::Agent;

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use bruit::net::{DEPARTURE_KEY, Handle, KeyChange, Member, View, ViewMember};
+use bruit::internals::net::DEPARTURE_KEY;
+use bruit::net::{Handle, KeyChange, Member, View, ViewMember};
 
 use crate::protocol::event::Level;
 use crate::running::context::Context;

@@ -5,9 +5,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use bruit::net::{Handle, Member, SetVotersError, Surveyed};
+use bruit::internals::SeenVoters;
+use bruit::internals::net::SetVotersError;
+use bruit::net::{Handle, Member, Surveyed};
 use bruit::wire::State;
-use bruit::{Event, NodeId, SeenVoters, Standing, Voters};
+use bruit::{Event, NodeId, Standing, Voters};
 
 use crate::config::{MinorityWrites, Settings};
 use crate::protocol::event::Level;

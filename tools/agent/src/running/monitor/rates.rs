@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use bruit::net::{Ranges, Zone};
+use bruit::internals::net::{Ranges, Zone};
 
 use super::snapshot::Snapshot;
 use crate::running::threads::locked;

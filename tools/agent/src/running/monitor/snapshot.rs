@@ -4,8 +4,10 @@ use std::collections::HashSet;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use bruit::net::{Info, Member, Ranges, Stats, Suspicion, Zone};
-use bruit::{NodeId, SeenVoters};
+use bruit::NodeId;
+use bruit::internals::SeenVoters;
+use bruit::internals::net::{Ranges, Suspicion, Zone};
+use bruit::net::{Info, Member, Stats};
 
 use super::keys_in_conflict::{Conflicts, KeysInConflict};
 use crate::protocol::view::{Storage, Stranded};

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use bruit::net::Zone;
+use bruit::internals::net::Zone;
 use bruit::{DropReason, NodeId};
 
 use super::history::Monitor;

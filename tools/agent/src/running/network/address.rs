@@ -8,7 +8,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use bruit::net::{default_bind, reaches, source_towards};
+use bruit::internals::net::{default_bind, reaches, source_towards};
 
 use super::interfaces::Interfaces;
 

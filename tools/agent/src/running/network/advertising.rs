@@ -96,7 +96,7 @@ impl Advertising {
             // Some members or seeds are on other hosts. Advertise an address from which this host can send to them,
             // because some of its interfaces may belong to unrelated networks.
             let elsewhere: Vec<SocketAddr> = others.into_iter().filter(|other| !host.have(other.ip())).collect();
-            bruit::net::source_towards(bind, &elsewhere)
+            bruit::internals::net::source_towards(bind, &elsewhere)
         } else {
             Some(address::choose(host, bind, None, &others))
                 .filter(|chosen| !chosen.is_makeshift)

@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use bruit::net::{Handle, Member, reaches, source_towards};
+use bruit::internals::net::{reaches, source_towards};
+use bruit::net::{Handle, Member};
 
 use crate::protocol::event::Level;
 use crate::running::log::Log;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use bruit::net::seeds::{Found, Host, LastLookup, Orders, Seeds};
+use bruit::internals::net::seeds::{Found, Host, LastLookup, Orders, Seeds};
 use bruit::net::{CommandError, Handle};
 
 use super::address;
@@ -62,7 +62,7 @@ pub fn usable(addrs: &[SocketAddr], settings: &Settings, advertised: SocketAddr,
         log.say(Level::Info, "this node is the only seed: it founds a cluster, or continues one that remembers it");
     }
     let (reachable, others): (Vec<_>, Vec<_>) =
-        seeds.into_iter().partition(|seed| bruit::net::reaches(settings.bind, *seed));
+        seeds.into_iter().partition(|seed| bruit::internals::net::reaches(settings.bind, *seed));
     if reachable.is_empty() && !others.is_empty() {
         let (seed, bind) = (others[0], settings.bind);
         log.say(

@@ -8,7 +8,7 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use bruit::net::seeds::Resolver;
+use bruit::internals::net::seeds::Resolver;
 
 use crate::config::{Seed, Settings};
 use crate::protocol::NOT_STARTED;
@@ -209,7 +209,7 @@ impl Waiting {
 
 #[cfg(test)]
 mod tests {
-    use bruit::net::seeds::FIRST_IS_ENOUGH;
+    use bruit::internals::net::seeds::FIRST_IS_ENOUGH;
     use std::sync::mpsc::channel;
 
     use crate::config::{Environment, Flags};

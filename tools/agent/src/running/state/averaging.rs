@@ -17,7 +17,7 @@ pub fn estimate(replica: &Replica, asked: &asked::Average) -> Result<Estimate, F
         return Err(Failure::new(Code::Failed, cause).advise(advice));
     };
     let (key, key_hex) = said(&name);
-    let bruit::Estimate { mean, sum, count, rounds } = found;
+    let bruit::internals::Estimate { mean, sum, count, rounds } = found;
     Ok(Estimate { schema: 1, key, key_hex, count, sum, mean, rounds })
 }
 

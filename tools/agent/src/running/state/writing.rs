@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::terminal::failure::{Code, Failure};
-use bruit::net::{CommandError, KeyOp, KeyWrite};
+use bruit::internals::net::{KeyOp, KeyWrite};
+use bruit::net::CommandError;
 use bruit::{Class, Refusal, SharedOp, SharedWrite, Span, Write};
 
 use super::bindings::Change;

@@ -1,6 +1,6 @@
 //! Serves the page for people, and the documents that only its script reads.
 
-use bruit::net::fresh_boot;
+use bruit::internals::net::fresh_boot;
 use bruit::{NAME_MAX, Name};
 
 use super::response::Response;
