@@ -64,8 +64,7 @@ impl Handle {
     /// They take turns, so use one `share` for all. A stream of waits for few members can starve a wait for distant ones,
     /// and waits that keep failing can delay another one by five seconds.
     ///
-    /// A write that has expired counts as held, although members that never had it still hold the value before it. So
-    /// choose a `timeout` that ends before the time to live does.
+    /// A write that has expired counts as held by the members at which the values before it are gone.
     ///
     /// # Errors
     /// When the node is [stranded](Handle::stranded) at the timeout, refuses to ask the members, or the event loop does

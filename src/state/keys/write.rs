@@ -21,7 +21,7 @@ use crate::state::encoding::{DURABLE_VALUE_EXTRA, DurableKey};
 use crate::state::spread::gossip::schedule_round_within;
 use crate::state::spread::long_entries::TEXT_LEN_MAX;
 use crate::state::spread::store_entries::replaced_by;
-use crate::state::store::{Born, Entry, Full, LogKind};
+use crate::state::store::{Born, Entry, Full, LogKind, Stamp};
 use crate::types::{Class, Phase, Refusal, Span};
 use crate::wire::{Draft, KEY_MAX, Nature, RawSequence, STORED_KEY_MAX, StateWant};
 
@@ -190,8 +190,7 @@ impl States {
             cx.counters.state_written += 1;
         }
         if let Some(old) = old {
-            self.survey.overwrites.note(old, id.at(version));
-            self.keeping.survey.note_overwrite(old, id.at(version));
+            self.note_overwrite(old, id.at(version));
         }
         if self.store.is_hidden(log) {
             self.settle_or_schedule(cx, members, slot);
@@ -199,6 +198,12 @@ impl States {
             self.spread_own_entries(cx, members, slot, version - 1);
         }
         Ok(())
+    }
+
+    /// Makes the surveys that ask for this node's write `old` ask for `new` too, which stands in for it.
+    pub(crate) fn note_overwrite(&mut self, old: Stamp, new: Stamp) {
+        self.survey.overwrites.note(old, new);
+        self.keeping.survey.note_overwrite(old, new);
     }
 
     /// Sends the entries of a log that this node has just written: those after a version, up to the one in `last`.

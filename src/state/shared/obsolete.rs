@@ -113,6 +113,15 @@ impl<'a> Reader<'a> {
         self.targets_of(by).chain(earlier).find(|held| !goes_alone(held)).map(|held| held.slot)
     }
 
+    /// Returns the writes that only `expired` overwrites, and that have not arrived here. With `is_own`, also those that have.
+    fn targets_to_retract(self, expired: Held<'a>, is_own: bool) -> impl Iterator<Item = Stamp> + 'a {
+        let key = expired.key;
+        expired
+            .named_stamps()
+            .filter(move |write| self.is_unseen(write) || is_own && self.holds_write(key, write))
+            .filter(move |write| self.superseders(key, *write).all(|other| other.slot == expired.slot))
+    }
+
     /// Returns the entries in the wanted lists of a key whose time is before that of `held`.
     fn earlier_than<'w>(
         self,
@@ -273,7 +282,7 @@ impl States {
         budget: &mut Budget,
     ) -> bool {
         let entry = *self.store.get(expired);
-        self.retract_unseen_targets(cx, members, expired);
+        self.retract_targets(cx, members, expired);
         let mut has_progress = false;
         while self.store.still_holds(expired, &entry) {
             let Some(slot) = self.reader().replaced_by_expired(expired, budget) else { break };
@@ -297,28 +306,26 @@ impl States {
         true
     }
 
-    /// An expired entry may have overwritten writes that have not arrived here. This lists them in a new entry, so that
-    /// they stay overwritten if they do arrive. Only the reachable member with the lowest id writes that entry.
-    fn retract_unseen_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
-        let Some(held) = self.reader().held_at(expired) else { return };
-        let is_first = || {
-            let Members { table, zones, .. } = members;
-            zones.ring().first_from(table, NodeId::from_u64(0), zones.reachable_groups(), |_| true) == Some(LOCAL_SLOT)
-        };
-        let is_needed = cx.is_member()
-            && held.named_stamps().any(|stamp| is_unseen_target(self.reader(), &held, &stamp))
-            && is_first();
-        if !is_needed {
+    /// Lists in a new entry the writes that an expired one has overwritten, where its end alone could bring them back:
+    ///
+    /// - The writer lists all that may still count, since the expired entry may never have reached another member.
+    /// - The reachable member with the lowest id lists those that have not arrived there, in case the writer is gone.
+    fn retract_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
+        let Some(held) = self.reader().held_at(expired).filter(|_| cx.is_member()) else { return };
+        let is_own = self.writers.is_writable(&self.store, held.stamp.log());
+        if self.reader().targets_to_retract(held, is_own).next().is_none() || !is_own && !has_lowest_id(members) {
             return;
         }
-        let key = Key::of_entry(held.key);
+        let (key, stamp) = (Key::of_entry(held.key), held.stamp);
         let written = self.retract(cx, members, key.as_bytes(), Class::Normal, |states, writer| {
-            let mut targets = states.reader().held_at(expired).into_iter().flat_map(|held| {
-                held.named_stamps().filter(move |stamp| is_unseen_target(states.reader(), &held, stamp))
-            });
+            let keys = states.reader();
+            let mut targets = keys.held_at(expired).into_iter().flat_map(|held| keys.targets_to_retract(held, is_own));
             targets.all(|stamp| writer.add_stamp(stamp).is_some())
         });
-        cx.counters.state_refused += u64::from(written.is_err());
+        match written {
+            Ok(retraction) => self.note_overwrite(stamp, retraction),
+            Err(_) => cx.counters.state_refused += 1,
+        }
     }
 
     /// Replaces a contribution of this process by a tombstone. Returns whether that was possible.
@@ -342,7 +349,7 @@ fn may_be_cut_off(cx: &Context, members: &Members, age: Span) -> bool {
     is_unheard || may_learn_it || is_unchecked || cx.life.stranding.was_in_minority(now, patience)
 }
 
-/// Whether a write has not arrived here, and no other entry than `held` overwrites it.
-fn is_unseen_target(keys: Reader<'_>, held: &Held<'_>, write: &Stamp) -> bool {
-    keys.is_unseen(write) && keys.superseders(held.key, *write).all(|other| other.slot == held.slot)
+/// Whether this node has the lowest id of the members that it reaches.
+fn has_lowest_id(Members { table, zones, .. }: &Members) -> bool {
+    zones.ring().first_from(table, NodeId::from_u64(0), zones.reachable_groups(), |_| true) == Some(LOCAL_SLOT)
 }

@@ -12,13 +12,15 @@
 //! A page leaves out superseded entries. So the watermark of a member can pass a write, although the member has neither
 //! that write nor a later one of its key. Each such overwrite therefore raises the version that the survey asks for. A
 //! member could never catch up with a busy writer, so the new entries are sent right before the question.
+//!
+//! The same holds for a write that expires: the survey then asks for the retraction of the values that it has overwritten.
 
 use arrayvec::ArrayVec;
 
 use crate::bounded::{MemberSlot, boxed_slice};
 use crate::state::messages::state_fetch::StateRange;
 use crate::state::messages::survey_of_logs::{LOGS_MAX, Logs, Question};
-use crate::state::store::{Stamp, Store};
+use crate::state::store::{LogId, Stamp, Store};
 use crate::types::NodeId;
 use crate::wire::shared_hash;
 
@@ -119,10 +121,17 @@ impl Overwrites {
 
     /// Notes that this node's write `new` has superseded `old`.
     pub fn note(&mut self, old: Stamp, new: Stamp) {
-        let has_old =
-            |range: &&mut StateRange| (range.owner, range.life) == (old.owner, old.life) && old.version <= range.upto;
-        if let Some(range) = self.ranges.iter_mut().find(has_old).filter(|_| old.log() == new.log()) {
-            (range.upto, self.has_grown) = (new.version, true);
+        if !self.ranges.iter().any(|range| log_of(range) == old.log() && old.version <= range.upto) {
+            return;
+        }
+        self.has_grown = true;
+        match self.ranges.iter_mut().find(|range| log_of(range) == new.log()) {
+            Some(range) => range.upto = new.version,
+            None => {
+                let range = StateRange { owner: new.owner, life: new.life, after: new.version - 1, upto: new.version };
+                // A survey of this node's last write has room for a further log.
+                let _ = self.ranges.try_push(range);
+            }
         }
     }
 
@@ -131,9 +140,9 @@ impl Overwrites {
         self.ranges.iter().map(|range| Stamp { owner: range.owner, life: range.life, version: range.upto }).collect()
     }
 
-    /// Whether members must hold more of the first log than this version.
+    /// Whether members must hold more than the first log up to this version.
     pub(super) fn exceed(&self, version: u64) -> bool {
-        self.ranges.first().is_some_and(|range| range.upto > version)
+        self.ranges.len() > 1 || self.ranges.first().is_some_and(|range| range.upto > version)
     }
 
     /// Begins a round of questions. Returns whether entries precede them.
@@ -155,4 +164,8 @@ impl Overwrites {
             (question.log, question.sent_upto) = (question.log + 1, 0.into());
         }
     }
+}
+
+const fn log_of(range: &StateRange) -> LogId {
+    LogId { owner: range.owner, generation: range.life }
 }

@@ -311,12 +311,11 @@ impl Survey {
             (self.request?, self.confirmed.get(slot));
         let of_logs =
             || Question { nonce: nonce.into(), after: after.into(), pages: 0, log: 0, sent_upto: 0.into() }.into();
-        let has_more = self.logs.len() > 1 || self.overwrites.exceed(write.version);
         if self.has_confirmed(slot) {
             None
         } else if asks_for_disk {
             (self.answers.mark(slot) != NO_FOLDER).then(of_logs)
-        } else if has_more || archived.is_some_and(|archived| after < archived.last) {
+        } else if self.overwrites.exceed(write.version) || archived.is_some_and(|archived| after < archived.last) {
             Some(of_logs())
         } else {
             Some(Message::Survey { nonce })

@@ -1,8 +1,8 @@
 //! Tests that a key does not depend on who has heard of it, or of its unset.
 
 use bruit::internals::Rng;
-use bruit::{Config, MergeRule, SharedOp, SharedWrite, Span};
-use bruit_sim::HostId;
+use bruit::{Class, Config, MergeRule, SharedOp, SharedWrite, Span};
+use bruit_sim::{Death, HostId};
 
 use super::{all_see, op, seen, set, with};
 use crate::state::support::{Cluster, converged, replicas};
@@ -97,5 +97,39 @@ fn no_unset_maximum_returns_after_many_or_long_writes() {
         (0..writes).rev().for_each(|number| write(&mut world, hosts[2], set("k", &value(number))));
         heal(&mut world, &hosts);
         assert!(hosts.iter().all(|host| seen(&world, *host, "k") != value(999)));
+    }
+}
+
+/// The writer is cut off until its overwrite has expired, and crashes as soon as all members have confirmed it.
+#[test]
+fn a_confirmed_overwrite_that_has_expired_leaves_no_former_value() {
+    let rules = [MergeRule::Conflict, MergeRule::Latest];
+    for (seed, rule) in (0..12).flat_map(|seed| rules.map(|rule| (seed, rule))) {
+        let (former_writer, waits_at_once, is_busy) = (seed as usize % 3, seed % 2 == 0, seed >= 6);
+        let (mut world, hosts) = replicas(seed, 3, &Config::default(), 0);
+        let writer = hosts[2];
+        write(&mut world, hosts[former_writer], with(rule, set("k", "old")));
+        world.run_for(Span::secs(10));
+        cut_off_last(&mut world, &hosts);
+        let brief = SharedWrite { wall_ms: world.wall_clock_ms(writer), ..with(rule, set("k", "new")) };
+        world.write_shared_with_ttl(writer, &brief, Span::millis(100)).expect("there is room");
+        // A later write shows the others that versions are missing, so they learn at once that these have expired.
+        world.write_shared(writer, set("later", "1")).expect("there is room");
+        world.run_for(Span::millis(if waits_at_once { 0 } else { 200 }));
+        world.survey(writer, world.node(writer).expect("it runs").last_write()).expect("a member asks");
+        world.run_for(Span::millis(200));
+        world.network.heal();
+        if is_busy {
+            world
+                .write_shared(writer, SharedWrite { class: Class::Urgent, ..set("later", "2") })
+                .expect("there is room");
+        }
+        let is_held = |world: &Cluster| world.node(writer).and_then(|it| it.coverage()).is_some_and(|it| it.held == 3);
+        assert!(world.run_until(Span::secs(20), is_held).is_some(), "seed {seed}, {rule:?}");
+        world.crash(writer, Death::Silent);
+        world.run_for(Span::secs(30));
+        for host in &hosts[..2] {
+            assert_ne!(seen(&world, *host, "k"), "old", "seed {seed}, {rule:?}");
+        }
     }
 }
