@@ -92,6 +92,7 @@
 //!   configuration file: missing fields get their defaults, unknown fields are refused, and durations are texts such as
 //!   `500ms` or `10min`. The ranges of the values are checked later, by [`Params`] and at the start of the node.
 //!   The values of keys can be typed, see `net::Json`.
+//! - `metrics`: the metrics of a node for Prometheus, see `net::Metrics`.
 //! - `tracing`: the event loop reports what happens to a node as events of the crate `tracing`, so that it appears in
 //!   the log of your program. The target is `bruit`. There are events for changes of the membership, for what an
 //!   operator should fix, and for dropped datagrams and errors of the socket, summed up. `docs/guide.md` lists them.

@@ -30,3 +30,10 @@ pub mod net {
 pub mod key_text {
     pub use crate::seal::key_text::{parse, write};
 }
+
+/// The parts with which the agent adds its own metrics to those of its node.
+#[cfg(feature = "metrics")]
+pub mod metrics {
+    pub use crate::net::metrics::format::{Out, classic, open_metrics};
+    pub use crate::net::metrics::{JOINED_HELP, SLOW_AFTER};
+}

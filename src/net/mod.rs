@@ -27,7 +27,7 @@
 // Each part uses only those in the lines below it:
 //
 //   internals    lists the private parts that the tools need
-//   builder      starts a node with defaults
+//   builder      starts a node with defaults;  metrics: what Prometheus reads
 //   event_loop   drives the nodes
 //   default_key  reads or makes the key of the user;  key_file: reads a file with keys
 //   seeds        resolves the names of seeds
@@ -48,6 +48,8 @@ pub(crate) mod internals;
 #[cfg(feature = "seal")]
 mod key_file;
 mod lock_free;
+#[cfg(feature = "metrics")]
+pub(crate) mod metrics;
 #[cfg(all(test, unix))]
 #[path = "../../tests/common/not_run.rs"]
 mod not_run;
@@ -70,7 +72,12 @@ pub use handle::{
     Answers, Asked, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, MemberKeys, Questions,
     RumorReader, Shutdown,
 };
+#[cfg(feature = "metrics")]
+pub use metrics::Metrics;
 pub use options::{Dscp, DscpError, Options};
+/// The version of the crate that [`Metrics`] is a collector for.
+#[cfg(feature = "metrics")]
+pub use prometheus_client;
 pub use scheduling::Scheduling;
 pub use values::{
     Answer, Change, Contributed, Delivery, Fence, Figure, Info, IoMode, Member, Merged, Rumor, SharedKey, Stats,

@@ -17,6 +17,7 @@ mod joining;
 #[cfg(feature = "seal")]
 mod keyring;
 mod losses;
+mod metrics;
 mod networks;
 mod owners;
 mod printing;

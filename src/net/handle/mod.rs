@@ -231,6 +231,11 @@ impl Handle {
         Self(inner, None)
     }
 
+    /// Returns a handle to the same node that does not keep it alive.
+    pub(crate) fn as_guest(&self) -> Self {
+        Self::guest(Arc::clone(&self.0))
+    }
+
     /// The node's name.
     #[must_use]
     pub fn name(&self) -> Name {

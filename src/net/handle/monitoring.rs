@@ -4,7 +4,7 @@
 use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::SeqCst;
 use core::time::Duration;
-use std::sync::{Arc, PoisonError};
+use std::sync::PoisonError;
 
 use super::Handle;
 use crate::events::{Event, Notice};
@@ -149,8 +149,11 @@ impl Tap {
             return None;
         }
         queues.clear();
-        let handle = Handle::guest(Arc::clone(&node.0));
-        Some(Self { handle, is_interrupted: AtomicBool::new(false), is_closed: AtomicBool::new(false) })
+        Some(Self {
+            handle: node.as_guest(),
+            is_interrupted: AtomicBool::new(false),
+            is_closed: AtomicBool::new(false),
+        })
     }
 
     /// Returns a handle that does not keep the node alive. While the program uses the node's survey, the calls of this

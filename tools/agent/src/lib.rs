@@ -21,7 +21,7 @@ mod running;
 pub mod terminal;
 
 /// The version of the crate that [`Metrics`] is a collector for.
-pub use prometheus_client;
+pub use bruit::net::prometheus_client;
 pub use running::Metrics;
 pub use running::lifecycle::attach::{Attach, AttachError, Attached, attach};
 pub use running::server::http::{request as http_request, response as http_response};

@@ -39,6 +39,8 @@ pub struct Shared {
     pub value_max: u32,
     /// Whether the node has a fence, which is valid while a majority of the voters answers the node.
     pub has_fence: bool,
+    /// The metrics of the node.
+    pub metrics: bruit::net::Metrics,
     /// The second label that the node accepts, while the cluster changes its label.
     pub accept_cluster: Mutex<Option<String>>,
     /// The path of the control socket.

@@ -144,6 +144,7 @@ pub(super) fn assemble(
         recv_buffer: settings.net.recv_buffer,
         value_max: settings.limits.state_value,
         has_fence: settings.fence_ttl.is_some(),
+        metrics: bruit::net::Metrics::new(&cx.handle),
         accept_cluster: Mutex::new(settings.accept_cluster.clone()),
         control: listening.sockets.path(),
         http: listening.http,

@@ -4,8 +4,6 @@
 //! The thread that serves a request also collects the answer. The event loop only copies the values that it is asked
 //! for. While the event loop stands still, the answer contains the last known values.
 
-mod collector;
-mod formats;
 mod health;
 pub mod history;
 mod keys_in_conflict;
@@ -16,9 +14,7 @@ mod reachability;
 mod snapshot;
 mod status;
 
-pub use collector::Metrics;
-pub use formats::{CLASSIC, OPEN_METRICS, classic};
+pub use bruit::internals::metrics::{SLOW_AFTER, classic};
 pub use health::{healthy, ready};
-pub use metrics::{metrics, metrics_without_node};
-pub use snapshot::SLOW_AFTER;
+pub use metrics::{CLASSIC, Metrics, OPEN_METRICS, metrics, metrics_without_node};
 pub use status::{status, status_without_node};

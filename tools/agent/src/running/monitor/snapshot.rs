@@ -1,4 +1,4 @@
-//! Reads the data of the node for the status document and the metrics, all at about the same moment.
+//! Reads the data of the node for the status document, all at about the same moment.
 
 use std::collections::HashSet;
 use std::sync::Mutex;
@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bruit::NodeId;
 use bruit::internals::SeenVoters;
+use bruit::internals::metrics::SLOW_AFTER;
 use bruit::internals::net::{Ranges, Suspicion, Zone};
 use bruit::net::{Info, Member, Stats};
 
@@ -18,14 +19,12 @@ use crate::running::threads::locked;
 /// If the event loop has not run for this long, it counts as stalled. An idle loop does not, because each request for
 /// its counters wakes it.
 pub const STILL_AFTER: Duration = Duration::from_secs(5);
-/// If the event loop has not run for this long, the agent skips all blocking calls to it.
-pub const SLOW_AFTER: Duration = Duration::from_millis(500);
 
 /// The last known zones and voters. They are shown while the event loop does not answer.
 #[derive(Debug, Default)]
 pub struct LastKnown(Mutex<(Vec<Zone>, Option<SeenVoters>)>);
 
-/// The data of the node from which the status document and the metrics are made.
+/// The data of the node from which the status document is made.
 #[derive(Debug)]
 pub struct Snapshot {
     pub info: Info,

@@ -199,12 +199,10 @@ fn respond(request: &Request, server: &Server, stream: &TcpStream) -> Response {
                 |_| monitor::metrics_without_node(),
                 |shared| monitor::metrics(&shared, &server.gate.monitor),
             );
-            match text {
-                Ok(text) if request.prefers_open_metrics => {
-                    Response::new(200, monitor::OPEN_METRICS, text).negotiated()
-                }
-                Ok(text) => Response::new(200, monitor::CLASSIC, monitor::classic(&text)).negotiated(),
-                Err(_) => Response::text(500, "the metrics cannot be written"),
+            if request.prefers_open_metrics {
+                Response::new(200, monitor::OPEN_METRICS, text).negotiated()
+            } else {
+                Response::new(200, monitor::CLASSIC, monitor::classic(&text)).negotiated()
             }
         }
         // An agent that waits for the resolver is healthy, because a restart would not help it.
