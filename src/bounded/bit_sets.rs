@@ -16,7 +16,7 @@ const LEVELS: usize = 4;
 /// Above the bits lie levels of summary words: each bit there tells whether a word of the level below has any bit set.
 /// A push and a pop touch at most one word on each of four levels. All levels lie in one array, the top level last.
 ///
-/// A set of slots. [`SlotSet::pop`] removes them in rising order. After the highest slot, it goes on with the lowest.
+/// [`SlotSet::pop`] removes the slots in rising order. After the highest slot, it goes on with the lowest.
 #[derive(Debug, Default)]
 pub struct SlotSet<S = u32> {
     words: Box<[u64]>,
@@ -186,7 +186,7 @@ const fn bit(at: usize) -> u64 {
     1 << (at % BITS)
 }
 
-/// A set of slots that one step of an algorithm has marked.
+/// A set of slots with one bit for each.
 #[derive(Debug)]
 pub struct Marks<S = u32>(Box<[u64]>, PhantomData<S>);
 
@@ -210,6 +210,11 @@ impl<S: Slot> Marks<S> {
 
     pub fn clear(&mut self) {
         self.0.fill(0);
+    }
+
+    /// Like [`Marks::clear`], for a set that has no slot from `end` on.
+    pub fn clear_below(&mut self, end: usize) {
+        self.0[..end.div_ceil(64)].fill(0);
     }
 
     pub fn insert(&mut self, slot: S) {

@@ -1,6 +1,6 @@
 //! Queues of fixed capacity. A push into a full queue is refused, and the caller counts it.
 
-use super::{Slot, boxed_slice};
+use super::{Marks, Slot};
 
 /// A first-in, first-out queue of at most `capacity` items of a `Copy` type.
 ///
@@ -117,16 +117,12 @@ impl<T: Copy> Ring<T> {
     }
 }
 
-/// A queue of slots (indexes in a table of the caller) that holds each slot at most once.
-///
-/// It has one bit for each slot, and a ring of the slots that wait. So a push does not touch the data that the caller
-/// keeps for the slot.
-///
 /// A first-in, first-out queue of slots. A slot that already waits keeps its position when it is pushed again.
+///
+/// A push does not touch the data that the caller keeps for the slot.
 #[derive(Debug)]
 pub struct SetQueue<S: Slot = u32> {
-    /// One bit for each slot. It is set while the slot waits.
-    waiting_bits: Box<[u64]>,
+    waiting: Marks<S>,
     /// The slots that wait, the oldest first.
     order: Ring<S>,
 }
@@ -135,7 +131,7 @@ impl SetQueue {
     /// Returns the number of bytes that [`SetQueue::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(slots: usize) -> usize {
-        slots.div_ceil(64) * size_of::<u64>() + Ring::<u32>::memory_bytes(slots)
+        Marks::memory_bytes(slots) + Ring::<u32>::memory_bytes(slots)
     }
 }
 
@@ -143,7 +139,7 @@ impl<S: Slot> SetQueue<S> {
     /// Creates an empty queue for the slots `0..slots`.
     #[must_use]
     pub fn new(slots: usize) -> Self {
-        Self { waiting_bits: boxed_slice(slots.div_ceil(64), 0), order: Ring::new(slots) }
+        Self { waiting: Marks::new(slots), order: Ring::new(slots) }
     }
 
     /// Whether the queue is empty.
@@ -161,10 +157,9 @@ impl<S: Slot> SetQueue<S> {
 
     /// Appends a slot unless it already waits. Returns whether it was appended.
     pub fn push(&mut self, slot: S) -> bool {
-        let (word, bit) = (slot.to_number() as usize / 64, 1 << (slot.to_number() % 64));
-        let new = self.waiting_bits[word] & bit == 0;
+        let new = !self.waiting.contains(slot);
         if new {
-            self.waiting_bits[word] |= bit;
+            self.waiting.insert(slot);
             let pushed = self.order.push(slot);
             debug_assert!(pushed, "there is room for each slot");
         }
@@ -180,9 +175,8 @@ impl<S: Slot> SetQueue<S> {
     /// Removes and returns the slot that has waited longest.
     pub fn pop(&mut self) -> Option<S> {
         let slot = self.order.pop()?;
-        let (word, bit) = (slot.to_number() as usize / 64, 1 << (slot.to_number() % 64));
-        debug_assert_ne!(self.waiting_bits[word] & bit, 0, "each slot waits once");
-        self.waiting_bits[word] &= !bit;
+        debug_assert!(self.waiting.contains(slot), "each slot waits once");
+        self.waiting.remove(slot);
         Some(slot)
     }
 }

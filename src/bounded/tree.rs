@@ -14,10 +14,10 @@ const LEFT: usize = 0;
 const RIGHT: usize = 1;
 const PARENT: usize = 2;
 
-/// An ordered set of slots.
+/// An ordered set of slots. If it is `RANKED`, it can also [count](Tree::count_before) them.
 #[derive(Debug, Default)]
-pub struct Tree<S = u32> {
-    forest: Forest<S>,
+pub struct Tree<S = u32, const RANKED: bool = false> {
+    forest: Forest<S, RANKED>,
     root: Option<S>,
 }
 
@@ -28,7 +28,7 @@ impl Tree {
     }
 }
 
-impl<S: Slot> Tree<S> {
+impl<S: Slot, const RANKED: bool> Tree<S, RANKED> {
     /// Creates an empty tree for the slots `0..slots`.
     pub fn new(slots: usize) -> Self {
         Self { forest: Forest::new(slots), root: None }
@@ -69,12 +69,12 @@ impl<S: Slot> Tree<S> {
     }
 
     /// Returns the slots in their order, without those that `is_before` accepts.
-    pub fn iter_from<F: Fn(S) -> bool>(&self, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
+    pub fn iter_from<F: Fn(S) -> bool>(&self, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F, RANKED> {
         core::iter::successors(self.partition_point(is_before), |slot| self.forest.neighbour(*slot, RIGHT))
     }
 
     /// Returns the slots that `is_before` accepts, the last one first.
-    pub fn iter_back<F: Fn(S) -> bool>(&self, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
+    pub fn iter_back<F: Fn(S) -> bool>(&self, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F, RANKED> {
         core::iter::successors(self.last_before(is_before), |slot| self.forest.neighbour(*slot, LEFT))
     }
 
@@ -83,10 +83,29 @@ impl<S: Slot> Tree<S> {
     }
 }
 
+impl<S: Slot> Tree<S, true> {
+    /// Returns the number of slots that `is_before` accepts.
+    pub fn count_before(&self, is_before: impl Fn(S) -> bool) -> usize {
+        let (mut count, mut at) = (0, self.root.map_or(0, |root| root.to_number() + 1));
+        while at != 0 {
+            let [left, right, _] = *self.forest.node(at);
+            if is_before(S::from_number(at - 1)) {
+                count += 1 + self.forest.size(left);
+                at = right;
+            } else {
+                at = left;
+            }
+        }
+        count as usize
+    }
+}
+
 /// Ordered sets of slots that have no slot in common. Any of its slots stands for a set. At first, each slot is alone.
 #[derive(Debug, Default)]
-pub struct Forest<S = u32> {
+pub struct Forest<S = u32, const RANKED: bool = false> {
     nodes: Box<[[Link; 3]]>,
+    /// The number of nodes below each node. Empty unless `RANKED`.
+    descendants: Box<[u32]>,
     slot: PhantomData<S>,
 }
 
@@ -97,10 +116,11 @@ impl Forest {
     }
 }
 
-impl<S: Slot> Forest<S> {
+impl<S: Slot, const RANKED: bool> Forest<S, RANKED> {
     /// Creates a forest for the slots `0..slots`.
     pub fn new(slots: usize) -> Self {
-        Self { nodes: boxed_slice(slots, [0; 3]), slot: PhantomData }
+        let descendants = boxed_slice(if RANKED { slots } else { 0 }, 0);
+        Self { nodes: boxed_slice(slots, [0; 3]), descendants, slot: PhantomData }
     }
 
     /// Adds a slot that is alone to the set of `member`: after those that `is_before` accepts, and before all others.
@@ -112,6 +132,7 @@ impl<S: Slot> Forest<S> {
             at = self.node(parent)[side];
         }
         self.attach(new, parent, side);
+        self.recount_to_root(new);
         while parent != 0 && scatter(new) > scatter(parent) {
             self.rotate_up(new);
             parent = self.node(new)[PARENT];
@@ -130,11 +151,16 @@ impl<S: Slot> Forest<S> {
         let [left, right, parent] = *self.node(old);
         self.attach(left | right, parent, self.side_of(old));
         *self.node_mut(old) = [0; 3];
+        self.recount_to_root(parent);
         Some(S::from_number(parent.max(left | right) - 1))
     }
 
     /// Returns the slots in the set of `member` in their order, without those that `is_before` accepts.
-    pub fn iter_from<F: Fn(S) -> bool>(&self, member: S, is_before: F) -> impl Iterator<Item = S> + use<'_, S, F> {
+    pub fn iter_from<F: Fn(S) -> bool>(
+        &self,
+        member: S,
+        is_before: F,
+    ) -> impl Iterator<Item = S> + use<'_, S, F, RANKED> {
         core::iter::successors(self.partition_point(self.root_of(member), is_before), |slot| {
             self.neighbour(*slot, RIGHT)
         })
@@ -212,6 +238,28 @@ impl<S: Slot> Forest<S> {
         self.attach(link, self.node(parent)[PARENT], self.side_of(parent));
         self.attach(self.node(link)[1 - side], parent, side);
         self.attach(parent, link, 1 - side);
+        if RANKED {
+            self.recount(parent);
+            self.recount(link);
+        }
+    }
+
+    /// Returns the number of nodes in a subtree, which may be none.
+    fn size(&self, link: Link) -> u32 {
+        if link == 0 { 0 } else { 1 + self.descendants[link as usize - 1] }
+    }
+
+    fn recount(&mut self, link: Link) {
+        let [left, right, _] = *self.node(link);
+        self.descendants[link as usize - 1] = self.size(left) + self.size(right);
+    }
+
+    /// Recounts a node, which may be none, and all above it.
+    fn recount_to_root(&mut self, mut link: Link) {
+        while RANKED && link != 0 {
+            self.recount(link);
+            link = self.node(link)[PARENT];
+        }
     }
 }
 

@@ -453,7 +453,7 @@ impl Admitted {
 
     /// Returns any record that is in use.
     pub(super) fn any(&self) -> Option<u32> {
-        self.by_topic.nth(0).and_then(|place| self.by_topic.find(place))
+        self.by_topic.first()
     }
 
     /// Returns the record that an offer has created.
@@ -478,8 +478,8 @@ impl Admitted {
 
     /// Returns the record that has waited longest for a handler of a topic.
     pub(super) fn first_deferred(&self, topic: Topic) -> Option<u32> {
-        let first = self.by_topic.nth(self.by_topic.rank((topic, Stage::Waiting, 0)))?;
-        (first < (topic, Stage::Handled, 0)).then(|| self.by_topic.find(first))?
+        let (index, first) = self.by_topic.first_from((topic, Stage::Waiting, 0))?;
+        (first < (topic, Stage::Handled, 0)).then_some(index)
     }
 
     /// Checks the indexes against a pass over the records, which come with their topics.

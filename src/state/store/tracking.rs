@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use super::siblings::{unset_hash, writer_hash};
 use super::{LogCursor, Stamp, Store};
-use crate::bounded::{EntrySlot, LogSlot, SetQueue, SlotSet, clear_words};
+use crate::bounded::{EntrySlot, LogSlot, Marks, SetQueue, SlotSet};
 use crate::config::Limits;
 use crate::events::Key;
 use crate::types::NodeId;
@@ -64,8 +64,8 @@ pub struct Tracker {
     pub cursor: Option<EntrySlot>,
     /// The copied part of each log, by slot.
     logs: Vec<CopiedLog>,
-    /// One bit for each slot. It is set if the copy has the entry.
-    entries: Box<[u64]>,
+    /// The entries that the copy has.
+    entries: Marks<EntrySlot>,
 }
 
 impl Tracker {
@@ -79,14 +79,13 @@ impl Tracker {
 
     /// Whether the copy has the entry at a slot.
     pub fn is_copied(&self, slot: EntrySlot) -> bool {
-        self.entries[slot.index() / 64] >> (slot.index() % 64) & 1 == 1
+        self.entries.contains(slot)
     }
 
     /// Notes whether the copy has the entry at a slot. Returns whether it had it before.
     pub fn set_copied(&mut self, slot: EntrySlot, is_copied: bool) -> bool {
-        let (word, bit) = (&mut self.entries[slot.index() / 64], 1 << (slot.index() % 64));
-        let before = *word & bit != 0;
-        *word = if is_copied { *word | bit } else { *word & !bit };
+        let before = self.entries.contains(slot);
+        self.entries.set(slot, is_copied);
         before
     }
 
@@ -114,7 +113,7 @@ impl Store {
             removals: VecDeque::with_capacity(REMOVALS_MAX),
             cursor: None,
             logs: Vec::with_capacity(Self::log_slots(limits)),
-            entries: clear_words(Self::entry_slots(limits).div_ceil(64)),
+            entries: Marks::new(Self::entry_slots(limits)),
         }));
     }
 
@@ -131,7 +130,7 @@ impl Store {
         tracker.has_wrong_age = false;
         tracker.removals.clear();
         tracker.logs.clear();
-        tracker.entries[..self.records.entries.len().div_ceil(64)].fill(0);
+        tracker.entries.clear_below(self.records.entries.len());
         (tracker.unvisited, tracker.current, tracker.after_gap) = (Some(LogSlot::FIRST), None, None);
     }
 
