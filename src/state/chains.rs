@@ -53,7 +53,8 @@ impl Descent {
         while let Some(target) = states.reader().named_only_by(going, successor, going) {
             let mut descent = Self::default();
             // The job does not know the successor, so it must not decide about the entry's own targets.
-            if core::mem::replace(&mut has_progress, true) && budget.left() == 0 && successor.is_none() {
+            let must_pause = core::mem::replace(&mut has_progress, true) && budget.left() == 0;
+            if must_pause && successor.is_none() {
                 descent.path.push((going[0], states.store.get(going[0]).write_id()));
             } else {
                 budget.spend_on(&states.store, going[0]);
@@ -167,8 +168,7 @@ impl Descent {
             if !budget.take(Budget::SEARCH) {
                 return false;
             }
-            let entry = states.store.get(slot);
-            let still_counts = entry.is_held() && entry.write_id() == write && !states.store.is_entry_hidden(slot);
+            let still_counts = states.store.holds_at(slot, write.0, write.1) && !states.store.is_entry_hidden(slot);
             match still_counts.then(|| states.reader().named_only_by(&[slot], None, going)).flatten() {
                 Some(target) => {
                     budget.spend_on(&states.store, slot);

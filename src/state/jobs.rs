@@ -191,28 +191,13 @@ impl<'a> ChoreSteps<'a> {
         // Contributions to shared keys stay valid in the new generation.
         if todo.has(Chore::Renew) && !entry.is_shared() && self.cx.phase() == Phase::Joined {
             budget.spend(2 * Budget::CHANGE);
-            // The members would take a new entry for another command of the operator. That is harmless only while the
-            // first one still spreads.
-            let is_command =
-                self.states.store.key(slot) == RESET_KEY || Announcement::read(self.states.store.key(slot)).is_some();
-            let is_old_command = is_command && entry.born.age(now) >= self.members.settle_time();
-            if is_old_command || !self.states.write_again(self.cx, self.members, slot) {
-                // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise
-                // there is no room for the new log, the entry is damaged, or a former process had a higher limit for
-                // values.
-                if !entry.is_tombstone() && !is_old_command {
-                    self.cx.counters.state_refused += 1;
-                    self.states.report_change(self.cx, slot, true);
-                }
-                self.states.drop_entry(now, slot);
-            }
-            return;
+            return self.renew(slot);
         }
-        let has_ephemeral_value = entry.is_ephemeral() && !entry.is_tombstone();
         // The pass that would announce a purged entry may come too late for it.
-        if (todo.has(Chore::Announce) || todo.has(Chore::Purge) && self.states.chores.has(log, Chore::Announce))
-            && has_ephemeral_value
-        {
+        let announces =
+            todo.has(Chore::Announce) || todo.has(Chore::Purge) && self.states.chores.has(log, Chore::Announce);
+        let has_ephemeral_value = entry.is_ephemeral() && !entry.is_tombstone();
+        if announces && has_ephemeral_value {
             budget.spend(Budget::SEARCH);
             if let Some(changed) =
                 self.states.reader().change_with_owner(&self.states.chores, self.cx, self.members, slot)
@@ -222,16 +207,7 @@ impl<'a> ChoreSteps<'a> {
         }
         if todo.has(Chore::Purge) && entry.is_ephemeral() && !is_up {
             budget.spend(Budget::CHANGE);
-            if !self.states.store.is_intact(slot) {
-                // The scrub would never find it, and the fingerprint would stay wrong.
-                self.states.note_damage(self.cx);
-            } else if self.states.store.log(log).is_ephemeral() {
-                // If the owner returns, the whole log is fetched again.
-                self.states.drop_entry(now, slot);
-                forget_versions(&mut self.states.store, &mut self.states.gaps, log);
-            } else {
-                self.states.drop_for_good(self.cx, slot);
-            }
+            self.purge(slot);
         } else if todo.has(Chore::Forget) && self.states.store.key(slot) != RESET_KEY {
             budget.spend(Budget::CHANGE);
             // The key has no value until its owner sends it again.
@@ -242,18 +218,7 @@ impl<'a> ChoreSteps<'a> {
             forget_versions(&mut self.states.store, &mut self.states.gaps, log);
         } else if todo.has(Chore::DropOmitted) && entry.sends == MAYBE_REMOVED {
             budget.spend_on(&self.states.store, slot);
-            let id = self.states.store.log(log).id();
-            match self.states.gaps.find(id.owner, id.generation) {
-                // The log has new gaps, which may have a later write of the key.
-                Some(index) => self.states.gaps.get_mut(index).has_maybe_removed = true,
-                None => {
-                    if Descent::drop_targets_within(self.states, self.cx, &[slot], None, budget) {
-                        self.states.drop_omitted(self.cx, slot);
-                    } else {
-                        self.states.chores.add(log, Chore::DropOmitted, entry.version() - 1);
-                    }
-                }
-            }
+            self.drop_omitted(slot, budget);
         } else if entry.is_shared() {
             if todo.has(Chore::CheckContributions) {
                 budget.spend(Budget::SEARCH);
@@ -263,6 +228,56 @@ impl<'a> ChoreSteps<'a> {
                 budget.spend_on(&self.states.store, slot);
                 self.states.schedule_obsolete_checks(self.cx, slot);
             }
+        }
+    }
+
+    /// Writes an entry of this node again in its new generation, or drops it.
+    fn renew(&mut self, slot: EntrySlot) {
+        let (now, entry, key) = (self.cx.now(), *self.states.store.get(slot), self.states.store.key(slot));
+        // The members would take a new entry for another command of the operator. That is harmless only while the
+        // first one still spreads.
+        let is_command = key == RESET_KEY || Announcement::read(key).is_some();
+        if is_command && entry.born.age(now) >= self.members.settle_time() {
+            return self.states.drop_entry(now, slot);
+        }
+        if self.states.write_again(self.cx, self.members, slot) {
+            return;
+        }
+        // Usually, the entry is a tombstone, and there is nothing to remove in the new generation. Otherwise there is
+        // no room for the new log, the entry is damaged, or a former process had a higher limit for values.
+        if !entry.is_tombstone() {
+            self.cx.counters.state_refused += 1;
+            self.states.report_change(self.cx, slot, true);
+        }
+        self.states.drop_entry(now, slot);
+    }
+
+    /// Drops an ephemeral entry whose owner is not up.
+    fn purge(&mut self, slot: EntrySlot) {
+        let log = self.states.store.get(slot).log();
+        if !self.states.store.is_intact(slot) {
+            // The scrub would never find it, and the fingerprint would stay wrong.
+            self.states.note_damage(self.cx);
+        } else if self.states.store.log(log).is_ephemeral() {
+            // If the owner returns, the whole log is fetched again.
+            self.states.drop_entry(self.cx.now(), slot);
+            forget_versions(&mut self.states.store, &mut self.states.gaps, log);
+        } else {
+            self.states.drop_for_good(self.cx, slot);
+        }
+    }
+
+    /// Drops an entry that a page has omitted, or leaves that to a later step.
+    fn drop_omitted(&mut self, slot: EntrySlot, budget: &mut Budget) {
+        let (log, version) = self.states.store.get(slot).write_id();
+        let id = self.states.store.log(log).id();
+        if let Some(index) = self.states.gaps.find(id.owner, id.generation) {
+            // The log has new gaps, which may have a later write of the key.
+            self.states.gaps.get_mut(index).has_maybe_removed = true;
+        } else if Descent::drop_targets_within(self.states, self.cx, &[slot], None, budget) {
+            self.states.drop_omitted(self.cx, slot);
+        } else {
+            self.states.chores.add(log, Chore::DropOmitted, version - 1);
         }
     }
 }

@@ -179,7 +179,7 @@ macro_rules! hex_display {
         }
     )*};
 }
-hex_display!(NodeId, BootId, ClusterKey);
+hex_display!(NodeId, BootId, ClusterKey, Topic);
 
 /// The largest plausible jump of a node's [generation](Incarnation). A membership update with a larger jump is refused
 /// as corrupt, so that one bad number cannot block a name for ever. A node that restarts once a second would need
@@ -323,18 +323,6 @@ impl Topic {
     #[must_use]
     pub const fn as_u64(self) -> u64 {
         self.0
-    }
-}
-
-impl fmt::Display for Topic {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
-
-impl fmt::Debug for Topic {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 

@@ -65,6 +65,8 @@ pub(crate) use sections::{RawExtension, SECTION_HEADER, Section, Sections};
 /// length fits every IPv6 path (1,280 bytes less the IP and UDP headers). It also has room for the sums that begin a repair,
 /// which cannot be split. Probes never exceed it, so no verdict depends on the path MTU.
 pub const MIN_MAX_DATAGRAM: usize = 1_200;
+/// The length of the longest body of a section that fits into every datagram, whatever its header and its path.
+pub(crate) const BODY_ON_EVERY_PATH: usize = MIN_MAX_DATAGRAM - OVERHEAD_INTRO - OVERHEAD_SEALED - SECTION_HEADER;
 /// The number of bytes that an unsealed datagram with a single rumor has at most in addition to the payload.
 pub(crate) const RUMOR_OVERHEAD: usize = OVERHEAD_INTRO + SECTION_HEADER + size_of::<RawRumor>();
 

@@ -248,7 +248,8 @@ impl FeedWriter {
         }
         self.requests.lacks_batch.store(!batch.is_last, Relaxed);
         let was_last = core::mem::replace(&mut self.was_last, batch.is_last);
-        if was_last && batch.is_last && batch.records.is_empty() && request == self.answered {
+        let repeats_view = was_last && batch.is_last && batch.records.is_empty();
+        if repeats_view && request == self.answered {
             self.unfilled = Some(batch);
             return false;
         }

@@ -149,7 +149,8 @@ impl Seeds {
         self: Arc<Self>,
         orders: Orders,
         host: impl Host,
-        (found, given): (&Found, &[SocketAddr]),
+        found: &Found,
+        given: &[SocketAddr],
         max: usize,
     ) -> io::Result<()> {
         let seeds = self.resolved().clone();
@@ -390,7 +391,7 @@ impl FirstLookup {
     ) -> Result<(), StartError> {
         let host = Program { node: Arc::downgrade(&handle.0), lacks, max, down: 0 };
         let (seeds, orders) = Seeds::new(self.resolver, self.seeds);
-        let started = Arc::new(seeds).keep_resolving(orders, host, (&self.found, given), max);
+        let started = Arc::new(seeds).keep_resolving(orders, host, &self.found, given, max);
         started.map_err(|error| StartError::Os { doing: "starting the thread that resolves the seeds", error })
     }
 }

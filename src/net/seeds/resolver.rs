@@ -150,21 +150,22 @@ impl Resolver {
 
     /// Returns the results of the last lookups of those seeds that are not given by a usable address. Starts no lookup.
     pub fn report(&self, seeds: &[Seed]) -> Vec<LastLookup> {
-        let report = |seed: &Seed| {
-            let name = match seed.addr() {
-                Some(Ok(_)) => return None,
-                Some(Err(why)) => Name { last: Some(Err(why)), ..Name::default() },
-                None => self.names().get(seed).cloned().unwrap_or_default(),
-            };
-            let took = name.began.map_or(name.took, |began| began.elapsed().max(name.took));
-            let (addresses, error) = match name.last {
-                Some(Ok(addresses)) => (addresses, None),
-                Some(Err(why)) => (0, Some(why)),
-                None => (0, None),
-            };
-            Some(LastLookup { seed: seed.clone(), addresses, error, took })
+        seeds.iter().filter_map(|seed| self.last_lookup(seed)).collect()
+    }
+
+    fn last_lookup(&self, seed: &Seed) -> Option<LastLookup> {
+        let name = match seed.addr() {
+            Some(Ok(_)) => return None,
+            Some(Err(why)) => Name { last: Some(Err(why)), ..Name::default() },
+            None => self.names().get(seed).cloned().unwrap_or_default(),
         };
-        seeds.iter().filter_map(report).collect()
+        let took = name.began.map_or(name.took, |began| began.elapsed().max(name.took));
+        let (addresses, error) = match name.last {
+            Some(Ok(addresses)) => (addresses, None),
+            Some(Err(why)) => (0, Some(why)),
+            None => (0, None),
+        };
+        Some(LastLookup { seed: seed.clone(), addresses, error, took })
     }
 
     /// Starts a lookup unless one is already running for this name. Returns the answer of the previous lookup, if there

@@ -401,7 +401,8 @@ impl Attributes {
         let Some(source) = self.sources.get_mut(key) else { return true };
         let since = *source.missing_since.get_or_insert(moment.now);
         let has_agreed = moment.agreed_at >= since + moment.settle_time * SETTLE_TIMES;
-        if !is_final && !has_agreed && moment.now < *source.kept_until.get_or_insert(since + KEPT_MAX) {
+        let may_have_successor = !is_final && !has_agreed;
+        if may_have_successor && moment.now < *source.kept_until.get_or_insert(since + KEPT_MAX) {
             return false;
         }
         self.show(key, None);

@@ -151,8 +151,8 @@ impl Node {
         }
         let range = self.states.survey.overwrites.next_before(&mut question)?;
         let log = self.states.store.find_log(range.owner, range.life)?;
-        let versions = (range.after, range.upto.min(self.states.store.log(log).complete));
-        let page = self.states.write_state_page(&mut self.cx, writer, log, versions, None)?;
+        let upto = range.upto.min(self.states.store.log(log).complete);
+        let page = self.states.write_state_page(&mut self.cx, writer, log, range.after, upto, None)?;
         self.cx.push(Outgoing { message: Question { sent_upto: page.upto.into(), ..question }.into(), ..*outgoing });
         Some(())
     }

@@ -177,7 +177,8 @@ impl Dropped {
     ) {
         let entry = keys.store.get(slot);
         let is_overwritten = keys.decoded(slot).is_some_and(|held| is_hidden_by_survivor(keys, &held, is_lost));
-        if entry.is_shared() && !entry.is_tombstone() && !keys.store.is_held_back(slot) && !is_overwritten {
+        let has_taken_effect = entry.is_contribution() && !keys.store.is_held_back(slot);
+        if has_taken_effect && !is_overwritten {
             self.report(counters, keys, slot);
         }
     }
@@ -185,7 +186,8 @@ impl Dropped {
     /// Reports a log of totals that has forgotten a removal after the version `folded`. The checkpoint may have the amount that
     /// was unset, and only the floor still shows that, without a key.
     pub(super) fn report_floor(&mut self, counters: &mut Counters, log: &Log, folded: u64) {
-        if log.id().kind() == LogKind::Totals && folded > 0 && log.floor > folded {
+        let is_folded_in_part = log.id().kind() == LogKind::Totals && folded > 0;
+        if is_folded_in_part && log.floor > folded {
             self.unnamed += 1;
             counters.state_writes_dropped += 1;
         }

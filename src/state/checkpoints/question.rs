@@ -330,7 +330,8 @@ impl FoldSteps<'_> {
     pub fn on_fold_request(&mut self, leader: Sender, raw: &RawFoldRequest) {
         // A node that is about to have another checkpoint cannot judge the request. The leader asks again.
         let is_busy = self.states.folds.is_installing() || matches!(self.states.folds.job, Job::Make(..));
-        if is_busy || !self.cx.is_member() || leader.slot.is_none() {
+        let are_members = self.cx.is_member() && leader.slot.is_some();
+        if is_busy || !are_members {
             return;
         }
         let (nonce, settle) = (raw.nonce.get(), self.members.settle_time());
@@ -401,7 +402,8 @@ impl Digest {
         let store = logs.keys.store;
         while let Stop::Log(log) = self.tour.next(store, budget)? {
             let (id, complete) = (store.log(log).id(), store.log(log).complete);
-            if id.kind().is_of_writer() && id.era() <= self.era && complete > 0 {
+            let is_in_fold = id.kind().is_of_writer() && id.era() <= self.era;
+            if is_in_fold && complete > 0 {
                 budget.spend(2 * Budget::SEARCH);
                 // Watermarks can differ for good, if the last entries of a log have expired before they reached everyone.
                 let last = store.last_up_to(log, complete).filter(|_| !logs.is_running(log));

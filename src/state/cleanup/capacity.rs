@@ -31,7 +31,7 @@ use crate::state::keys::write::{NewEntry, Room, WITH_WRITERS_EIGHTHS, full_refus
 use crate::state::repair::serve::WANTS_WINDOW;
 use crate::state::shared::values::is_set;
 use crate::state::spread::store_entries::Replaced;
-use crate::state::store::{Budget, Full, LogId, LogKind, Stamp, Store, Used};
+use crate::state::store::{Budget, Full, Log, LogId, LogKind, Stamp, Store, Used};
 use crate::state::{Reader, States, answer};
 use crate::types::{Instant, NodeId, Phase, Refusal, Span};
 use crate::wire::{Draft, StateHead, StateWant, WholePage};
@@ -175,10 +175,9 @@ impl Reader<'_> {
         let is_held_key = draft.nature.shared && store.contributions(draft.key).next().is_some();
         let bytes_max = if is_held_key { with_writers(limits.state_bytes) } else { limits.state_bytes as usize };
         let has_all_keys = !is_held_key && store.key_count() >= limits.state_keys;
-        let full = if replaced.is_empty()
-            && used.entries >= before.entries
-            && (has_all_keys || used.entries >= with_writers(limits.state_keys))
-        {
+        let adds_entry = replaced.is_empty() && used.entries >= before.entries;
+        let is_at_limit = has_all_keys || used.entries >= with_writers(limits.state_keys);
+        let full = if adds_entry && is_at_limit {
             Full::Entries
         } else if used.bytes + bytes > freed + bytes_max.max(before.bytes) {
             Full::Bytes
@@ -258,13 +257,12 @@ impl States {
         }
         self.make_room(cx, members, &draft, &Replaced::new(), room)?;
         self.release_old_logs(cx, members);
+        let exceeds_limit = room == Room::ToWrite
+            && self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits)
+            && !self.reader().overwrites_value(&draft);
         // An empty log of another process gives way, even if that process is up.
-        if self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits)
-            && room == Room::ToWrite
-            && !self.reader().overwrites_value(&draft)
-            && !self
-                .release_oldest_log(|log| log.owner != cx.me.id && !log.is_writable && log.owner_down_since < cx.now())
-        {
+        let gives_way = |log: &Log| log.owner != cx.me.id && !log.is_writable && log.owner_down_since < cx.now();
+        if exceeds_limit && !self.release_oldest_log(gives_way) {
             self.note_refusal(cx, members);
             return Err(no_log_refusal(cx));
         }

@@ -73,7 +73,7 @@ impl States {
             }
             None => self.deadlines.cancel(slot),
         }
-        if settles && entry.is_shared() && !entry.is_tombstone() {
+        if settles && entry.is_contribution() {
             self.schedule_obsolete_checks(cx, slot);
         }
         self.jobs.arm(cx, self.deadlines.first());
@@ -95,7 +95,8 @@ impl States {
         let now = cx.now();
         while let Some(slot) = (budget.left() > 0).then(|| self.deadlines.pop_due(now)).flatten() {
             let entry = *self.store.get(slot);
-            if entry.is_held() && (entry.is_shared() || entry.has_ttl() || entry.is_tombstone()) {
+            let may_end = entry.is_shared() || entry.has_ttl() || entry.is_tombstone();
+            if entry.is_held() && may_end {
                 budget.spend_on(&self.store, slot);
             } else {
                 budget.spend(Budget::SEARCH);
@@ -109,8 +110,7 @@ impl States {
                 EntryStage::Settling | EntryStage::Settled
                     if self.reader().ends_at(cx, slot, &entry).is_some_and(|at| at <= now) =>
                 {
-                    let is_contribution = entry.is_shared() && !entry.is_tombstone();
-                    if is_contribution && !self.remove_replaced_by_expired(cx, members, slot, budget) {
+                    if entry.is_contribution() && !self.remove_replaced_by_expired(cx, members, slot, budget) {
                         return self.deadlines.set(now, slot, now);
                     }
                     if !self.store.still_holds(slot, &entry) {
@@ -172,9 +172,10 @@ impl States {
         let log = store.get(slot).log();
         let record = store.log(log);
         let is_unknown = record.owner != cx.me.id && members.table.find(record.owner).is_none();
+        let is_long_down = !record.owner_is_up && now.since(record.owner_down_since) >= cx.params.down_retention;
         if !self.store.is_intact(slot) {
             self.note_damage(cx);
-        } else if is_unknown && !record.owner_is_up && now.since(record.owner_down_since) >= cx.params.down_retention {
+        } else if is_unknown && is_long_down {
             // The owner has been down for longer than dead members are remembered, so drop its ephemeral entries.
             if record.id().kind() == LogKind::Named {
                 self.chores.add(log, Chore::Purge, 0);

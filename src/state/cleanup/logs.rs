@@ -43,21 +43,15 @@ impl States {
         id: LogId,
         spare: usize,
     ) -> Option<LogSlot> {
-        let (now, me, LogId { owner, generation }) = (cx.now(), cx.me.id, id);
+        let (now, LogId { owner, generation }) = (cx.now(), id);
         if let Some(log) = self.store.find_log(owner, generation) {
             return Some(log);
         }
         self.release_old_logs(cx, members);
         let added =
             self.store.has_room_for_logs(spare + 1).then(|| self.store.add_log(owner, generation, now)).flatten();
-        // Without the empty log of a member that is up, this node may accept a late copy of a key that the member has
-        // removed. The next comparison with a node that still has the log, such as the member itself, removes it again.
         let log = match added {
-            None if self.release_oldest_log(|log| !log.owner_is_up && log.owner_down_since <= now)
-                || self.release_oldest_log(|log| log.owner != me && log.owner_down_since < now)
-                || self.store.first_garbage().is_some()
-                || self.evict_for_checkpoint(cx, id) =>
-            {
+            None if self.free_log_slot(cx, id) => {
                 self.sweep_logs(cx, &mut Budget::new(SEARCHED_LOGS as u32));
                 self.store.add_log(owner, generation, now)?
             }
@@ -66,6 +60,17 @@ impl States {
         let is_up = is_owner_up(cx, members, owner, generation);
         self.store.set_owner_up(log, is_up);
         Some(log)
+    }
+
+    /// Gives up some log for the new log `id`. Returns whether a slot is free, at the latest after a sweep.
+    fn free_log_slot(&mut self, cx: &mut Context, id: LogId) -> bool {
+        let (now, me) = (cx.now(), cx.me.id);
+        // Without the empty log of a member that is up, this node may accept a late copy of a key that the member has
+        // removed. The next comparison with a node that still has the log, such as the member itself, removes it again.
+        self.release_oldest_log(|log| !log.owner_is_up && log.owner_down_since <= now)
+            || self.release_oldest_log(|log| log.owner != me && log.owner_down_since < now)
+            || self.store.first_garbage().is_some()
+            || self.evict_for_checkpoint(cx, id)
     }
 
     /// Releases a few empty logs whose owners have been gone for a while, unless there are fewer than `limits.state_owners`.
@@ -79,7 +84,8 @@ impl States {
         for _ in 0..RELEASED_AT_ONCE {
             let is_short = self.store.log_count() as usize >= ample;
             // A datagram can bring dozens of new logs. While there is room, one search in vain serves them all.
-            if self.store.log_count() < owners_max || !is_short && self.searched_logs_at == cx.now() {
+            let has_searched = !is_short && self.searched_logs_at == cx.now();
+            if self.store.log_count() < owners_max || has_searched {
                 break;
             }
             let may_go = |log: &Log| !log.owner_is_up && log.owner_down_since <= recent && (log.floor == 0 || is_short);
@@ -96,7 +102,7 @@ impl States {
         let mut longest = None;
         sample_logs(&self.store, &mut self.next_released, SEARCHED_LOGS, |log| {
             let record = self.store.log(log);
-            if record.is_empty() && record.stubs == 0 && may_go(record) && !self.installed.is(record.id()) {
+            if record.is_vacant() && may_go(record) && !self.installed.is(record.id()) {
                 longest = longest.into_iter().chain([(record.owner_down_since, log)]).min();
             }
         });
@@ -109,7 +115,7 @@ impl States {
     pub(crate) fn release_if_ended(&mut self, log: LogSlot) {
         let record = self.store.log(log);
         let has_ended = record.is_ephemeral() && !record.owner_is_up && !self.chores.has(log, Chore::Renew);
-        if has_ended && record.is_empty() && record.stubs == 0 {
+        if has_ended && record.is_vacant() {
             self.release_log(log);
         }
     }

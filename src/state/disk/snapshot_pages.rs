@@ -103,13 +103,9 @@ impl Copier<'_> {
     /// Returns the first entry of a log after a version. Uses a cursor, since a search for each page would be
     /// quadratic.
     fn next_to_copy(&self, log: LogSlot, after: u64) -> Option<EntrySlot> {
-        let is_there = |slot: &EntrySlot| {
-            let entry = self.store.get(*slot);
-            entry.is_held() && entry.write_id() == (log, after)
-        };
-        match self.store.tracker.as_ref().and_then(|tracker| tracker.cursor).filter(is_there) {
-            Some(slot) => self.store.next_in_log(slot),
-            None => self.store.first_after(log, after),
+        match self.store.tracker.as_ref().and_then(|tracker| tracker.cursor) {
+            Some(slot) if self.store.holds_at(slot, log, after) => self.store.next_in_log(slot),
+            Some(_) | None => self.store.first_after(log, after),
         }
     }
 
@@ -241,7 +237,7 @@ impl States {
         let write =
             Stamp { owner: NodeId::from_u64(raw.owner.get()), life: raw.generation.get(), version: raw.version.get() };
         if write.version == 0 {
-            let is_empty = |log: &LogSlot| self.store.log(*log).is_empty() && self.store.log(*log).stubs == 0;
+            let is_empty = |log: &LogSlot| self.store.log(*log).is_vacant();
             if let Some(log) = self.store.find_log(write.owner, write.life).filter(is_empty) {
                 self.release_log(log);
             }

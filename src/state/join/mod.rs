@@ -120,7 +120,7 @@ impl States {
     /// [`take_agreed`](peer_check::PeerCheck::take_agreed) returns the member. [`Timer::StateCheck`] fires when the check succeeds.
     pub(crate) fn check_peer(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot, scope: Scope) {
         let nonce =
-            self.peer_check.begin(cx.now(), &mut cx.rng, (&self.store, cx.me.id), members.table.peer_at(slot), scope);
+            self.peer_check.begin(cx.now(), &mut cx.rng, &self.store, cx.me.id, members.table.peer_at(slot), scope);
         let is_fetching = self.peer_check.handover_peer().is_some_and(|boot| self.serving.open_to(boot).is_some());
         if is_fetching || self.peer_check.is_paused(cx.now()) {
             // The member is fetching pages or has just answered, so it is alive. A question would only take budget from
@@ -163,7 +163,7 @@ impl States {
         raw: &RawSurveyed,
     ) -> bool {
         let now = cx.now();
-        let finding = self.peer_check.on_answer(now, (&self.store, cx.me.id), sender, raw);
+        let finding = self.peer_check.on_answer(now, &self.store, cx.me.id, sender, raw);
         let (Some(finding), Some(slot)) = (finding, sender.slot) else { return false };
         if matches!(finding, Finding::Lacks(_) | Finding::Differs) {
             self.peer_check.pause(now + Span::secs(QUESTIONS_PART) / cx.params.datagrams_per_second);
@@ -224,7 +224,7 @@ impl States {
         while at < to {
             let Some((log, after)) = next_log_after(&self.store, at) else { break };
             let complete = self.store.log(log).complete;
-            let Some(page) = self.write_state_page(cx, writer, log, (after, complete), None) else {
+            let Some(page) = self.write_state_page(cx, writer, log, after, complete, None) else {
                 break;
             };
             let record = self.store.log(log);
@@ -243,7 +243,7 @@ fn span_end(store: &Store, now: Instant, from: StatePoint, room: usize) -> State
     while let Some((log, after)) = next_log_after(store, at) {
         let Some(rest) = left.checked_sub(STATE_PAGE_HEAD) else { return at };
         let record = store.log(log);
-        let upto = store.page_extent(now, log, (after, record.complete), None, rest).upto;
+        let upto = store.page_extent(now, log, after, record.complete, None, rest).upto;
         if upto <= after {
             // The next entry does not fit, or is damaged. If it is the first one in the datagram, another datagram
             // would not help, so skip the rest of the log.
@@ -256,9 +256,8 @@ fn span_end(store: &Store, now: Instant, from: StatePoint, room: usize) -> State
         if upto < record.complete {
             // If the log fits into one datagram, do not split it between two. If the first part were lost, the
             // receiver would have to request the second one again too.
-            let whole = (after, record.complete);
             let fits_next = begin_of_log > from
-                && store.page_extent(now, log, whole, None, room.saturating_sub(STATE_PAGE_HEAD)).upto
+                && store.page_extent(now, log, after, record.complete, None, room.saturating_sub(STATE_PAGE_HEAD)).upto
                     == record.complete;
             return if fits_next { begin_of_log } else { at };
         }
@@ -285,16 +284,16 @@ fn entries_len(store: &Store, now: Instant, log: LogSlot, after: u64, upto: u64)
 /// Returns the first log that has entries after a point of the state, and the version after which these entries
 /// begin. The state is in the order of owner, generation and version.
 fn next_log_after(store: &Store, at: StatePoint) -> Option<(LogSlot, u64)> {
-    let has_more = |(skipped, log): &(usize, LogSlot)| {
-        let record = store.log(*log);
-        let same = (record.owner, record.generation) == (at.owner, at.life);
-        let after = if same { at.after } else { 0 };
+    let logs = store.logs_after(LogId { owner: at.owner, generation: at.life.saturating_sub(1) });
+    for (skipped, log) in logs.enumerate() {
+        let record = store.log(log);
+        let after = if (record.owner, record.generation) == (at.owner, at.life) { at.after } else { 0 };
         // Include an empty log that has forgotten tombstones: it keeps the joiner from accepting removed entries
         // from a returning member.
-        (!record.is_empty() || record.floor > 0 || *skipped >= SKIPPED_MAX) && record.complete > after
-    };
-    let logs = store.logs_after(LogId { owner: at.owner, generation: at.life.saturating_sub(1) });
-    let (_, log) = logs.enumerate().find(has_more)?;
-    let is_same = (store.log(log).owner, store.log(log).generation) == (at.owner, at.life);
-    Some((log, if is_same { at.after } else { 0 }))
+        let is_wanted = !record.is_empty() || record.floor > 0 || skipped >= SKIPPED_MAX;
+        if is_wanted && record.complete > after {
+            return Some((log, after));
+        }
+    }
+    None
 }

@@ -86,7 +86,8 @@ impl PeerCheck {
         &mut self,
         now: Instant,
         rng: &mut Rng,
-        (store, me): (&Store, NodeId),
+        store: &Store,
+        me: NodeId,
         (slot, boot): (MemberSlot, BootId),
         scope: Scope,
     ) -> u32 {
@@ -172,7 +173,8 @@ impl PeerCheck {
     pub(super) fn on_answer(
         &mut self,
         now: Instant,
-        (store, me): (&Store, NodeId),
+        store: &Store,
+        me: NodeId,
         sender: Sender,
         raw: &RawSurveyed,
     ) -> Option<Finding> {
@@ -267,7 +269,7 @@ mod tests {
         let (store, id) = (Store::new(&Limits::for_members(4)), NodeId::from_u64);
         for (scope, first, lacks_nothing, agrees, reason) in cases {
             let (mut check, peer) = (PeerCheck::default(), (MemberSlot::FIRST, BootId::from_u64(1)));
-            check.begin(Instant::ZERO, &mut Rng::from_seed(1), (&store, id(1)), peer, scope);
+            check.begin(Instant::ZERO, &mut Rng::from_seed(1), &store, id(1), peer, scope);
             assert!(!check.on_listing(id(0), id(9), true));
             assert_eq!(check.on_listing(id(first), id(u64::MAX), lacks_nothing), agrees, "{reason}");
             assert_eq!(check.take_agreed().is_some(), agrees, "{reason}");

@@ -185,7 +185,9 @@ impl States {
         let slot = self.store_entry(cx, members, log, &draft, born, replaced).map_err(|full| full_refusal(cx, full))?;
         debug_assert_eq!(self.store.log(log).complete + 1, version, "this node's own versions have no gap");
         self.store.log_mut(log).complete = version;
-        if id.kind() == LogKind::Named || entry.nature.shared && id.kind().is_of_writer() {
+        // The headers of logs and the entries of a checkpoint are no writes.
+        let is_write = id.kind() == LogKind::Named || entry.nature.shared && id.kind().is_of_writer();
+        if is_write {
             self.own_writes.count += 1;
             cx.counters.state_written += 1;
         }

@@ -185,12 +185,12 @@ impl Need {
         let entries = used.entries + self.new_keys;
         let is_permitted =
             store.key_count() as usize + self.new_keys <= max && entries <= max * WITH_WRITERS_EIGHTHS / 8;
-        if self.new_keys > 0 && entries > at_first.entries && !is_permitted || !store.has_room_for(self.new_keys, 0) {
+        let exceeds_keys = self.new_keys > 0 && entries > at_first.entries && !is_permitted;
+        let bytes_max = at_first.bytes.max(limits.state_bytes as usize);
+        let exceeds_bytes = self.grown > self.shrunk && used.bytes + self.grown > self.shrunk + bytes_max;
+        if exceeds_keys || !store.has_room_for(self.new_keys, 0) {
             Err(Full::Entries)
-        } else if self.grown > self.shrunk
-            && used.bytes + self.grown > self.shrunk + at_first.bytes.max(limits.state_bytes as usize)
-            || !store.has_room_for(0, self.grown)
-        {
+        } else if exceeds_bytes || !store.has_room_for(0, self.grown) {
             Err(Full::Bytes)
         } else {
             Ok(())

@@ -88,7 +88,7 @@ struct Request {
 }
 
 impl Request {
-    /// Returns the record from which the first request to a member follows.
+    /// Returns the state before the first request to a member: nothing is requested, and nothing has failed.
     const fn none(now: Instant, (supplier, boot): (MemberSlot, BootId), fills: u32) -> Self {
         Self {
             supplier,
@@ -195,10 +195,11 @@ impl Fetching {
         request.outstanding = request.outstanding.saturating_sub(1);
         request.note_datagram(now);
         let request = *request;
+        let is_worth_repeating = gaps.fills() != request.fills || request.fruitless < FRUITLESS_MAX;
         if !gaps.has_any_from(request.supplier) {
             self.request = None;
             Step::NextSupplier
-        } else if request.outstanding == 0 && (gaps.fills() != request.fills || request.fruitless < FRUITLESS_MAX) {
+        } else if request.outstanding == 0 && is_worth_repeating {
             self.adapt_window(request.requested, 0);
             Step::AskAgain(request)
         } else {
@@ -217,10 +218,11 @@ impl Fetching {
         if request.outstanding < request.requested || request.fruitless > 0 {
             self.adapt_window(request.requested, request.outstanding);
         }
+        let keeps_supplier = has_progress || (request.fruitless + 1) % FRUITLESS_PER_SUPPLIER != 0;
         if !has_progress && request.fruitless >= FRUITLESS_MAX {
             gaps.forget_all_from(request.supplier);
             Step::NextSupplier
-        } else if is_up && (has_progress || (request.fruitless + 1) % FRUITLESS_PER_SUPPLIER != 0) {
+        } else if is_up && keeps_supplier {
             Step::AskAgain(request)
         } else {
             Step::AskAnother(request)

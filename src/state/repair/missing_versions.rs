@@ -296,13 +296,13 @@ impl Gaps {
     }
 
     /// Whether a log is recorded here, and no version after `after` and up to `upto` is missing.
-    pub fn is_held(&self, id: LogId, (after, upto): (u64, u64)) -> bool {
+    pub fn is_held(&self, id: LogId, after: u64, upto: u64) -> bool {
         let index = self.logs.iter().position(|log| log.id() == id);
-        index.is_some_and(|index| upto <= self.logs[index].known_upto && !self.is_any_missing(index, (after, upto)))
+        index.is_some_and(|index| upto <= self.logs[index].known_upto && !self.is_any_missing(index, after, upto))
     }
 
     /// Whether any version after `after` and up to `upto` is in a gap of a log.
-    pub fn is_any_missing(&self, index: usize, (after, upto): (u64, u64)) -> bool {
+    pub fn is_any_missing(&self, index: usize, after: u64, upto: u64) -> bool {
         self.gaps.iter().any(|gap| gap.log == index && gap.after < upto && after < gap.upto)
     }
 
@@ -372,16 +372,16 @@ impl Gaps {
 
     /// Whether no version of a log after `base` and up to `upto` is missing here.
     pub fn has_all_between(&self, log: &Log, base: u64, upto: u64) -> bool {
-        upto <= log.complete || self.is_held(log.id(), (base, upto))
+        upto <= log.complete || self.is_held(log.id(), base, upto)
     }
 
     /// Whether a long page with these versions has to be reassembled. That may be so even if its entry is stored: the
     /// page also shows which earlier entries are gone, and advances the watermark.
-    pub fn needs_long_page(&mut self, log: &Log, versions: (u64, u64)) -> bool {
+    pub fn needs_long_page(&mut self, log: &Log, base: u64, upto: u64) -> bool {
         let &Log { owner, generation, complete, .. } = log;
         match self.find(owner, generation) {
-            Some(_) => !self.is_held(LogId { owner, generation }, versions),
-            None => complete < versions.1,
+            Some(_) => !self.is_held(LogId { owner, generation }, base, upto),
+            None => complete < upto,
         }
     }
 

@@ -183,17 +183,16 @@ impl Serving {
     /// `repeat_after`, only one is answered.
     fn on_fetch(
         &mut self,
-        (now, repeat_after): (Instant, Span),
         store: &Store,
-        (sender, slot): (&Sender, MemberSlot),
-        (nonce, datagrams): (u32, u8),
+        sender: &Sender,
+        mut transfer: Transfer,
         ranges: impl Iterator<Item = StateRange>,
+        repeat_after: Span,
     ) -> bool {
-        let last = self.find(sender);
-        if last.is_some_and(|last| last.nonce == Some(nonce) && now.since(last.requested_at) < repeat_after) {
+        let (last, now) = (self.find(sender), transfer.requested_at);
+        if last.is_some_and(|last| last.nonce == transfer.nonce && now.since(last.requested_at) < repeat_after) {
             return true;
         }
-        let mut transfer = Transfer::new(now, sender, slot, (Some(nonce), datagrams.min(WINDOW_MAX)));
         ranges.for_each(|range| transfer.add_range(store, range));
         if let Some(last) = last.filter(|last| last.begin() == transfer.begin()) {
             // The request begins where the last answer ended. If that was in the middle of a long entry, continue after
@@ -215,7 +214,7 @@ impl Serving {
     ) -> bool {
         let mut transfer = match self.find(sender) {
             Some(transfer) if transfer.nonce.is_none() && transfer.is_open() => transfer.clone(),
-            Some(_) | None => Transfer::new(now, sender, slot, (None, 0)),
+            Some(_) | None => Transfer::new(now, sender, slot, None, 0),
         };
         for StateWant { owner, life: generation, after } in wants.iter().map(RawStateWant::get) {
             if !transfer.ranges.iter().any(|range| (range.owner, range.life) == (owner, generation)) {
@@ -306,7 +305,7 @@ impl Serving {
 }
 
 impl Transfer {
-    fn new(now: Instant, sender: &Sender, slot: MemberSlot, (nonce, datagrams_left): (Option<u32>, u8)) -> Self {
+    fn new(now: Instant, sender: &Sender, slot: MemberSlot, nonce: Option<u32>, datagrams_left: u8) -> Self {
         let (addr, boot) = (sender.addr, sender.boot);
         let ranges = ArrayVec::new_const();
         Self { addr, slot, boot, nonce, requested_at: now, datagrams_left, ranges, last_entry: None, chunks_sent: 0 }
@@ -359,8 +358,9 @@ impl States {
         if let Some(range) = fetch.ranges().filter(|range| is_unwritten(&self.store, members, cx.me.id, range)).last() {
             self.requests.raise_above = Some(range.life);
         }
-        let (times, request) = ((cx.now(), cx.params.gossip_interval / GRAIN_PART), (fetch.nonce(), fetch.datagrams()));
-        let has_room = self.serving.on_fetch(times, &self.store, (&sender, slot), request, fetch.ranges());
+        let transfer = Transfer::new(cx.now(), &sender, slot, Some(fetch.nonce()), fetch.datagrams().min(WINDOW_MAX));
+        let repeat_after = cx.params.gossip_interval / GRAIN_PART;
+        let has_room = self.serving.on_fetch(&self.store, &sender, transfer, fetch.ranges(), repeat_after);
         cx.counters.budget_held += u64::from(!has_room);
     }
 
@@ -410,7 +410,7 @@ impl States {
         if upto <= after {
             return Some(Sent::All);
         }
-        let page = self.write_state_page(cx, writer, log, (after, upto), at.last_entry);
+        let page = self.write_state_page(cx, writer, log, after, upto, at.last_entry);
         let complete = self.store.log(log).complete;
         let is_young = |slot| self.store.get(slot).stage() == EntryStage::Settling;
         let has_holes = page.map_or_else(|| self.store.find_version(log, after + 1).is_none(), |page| page.has_holes);
@@ -480,7 +480,7 @@ impl States {
         }
         let Some(room) = writer.remaining().checked_sub(STATE_PAGE_HEAD) else { return false };
         let mut base = after;
-        if self.store.page_extent(now, log, (after, complete), None, room).upto < complete {
+        if self.store.page_extent(now, log, after, complete, None, room).upto < complete {
             if !writer.is_empty() {
                 return false;
             }
@@ -488,7 +488,7 @@ impl States {
             let first = self.store.first_of_last_that_fit(now, earliest, complete, room);
             base = first.map_or(after, |slot| self.store.previous_version(slot).max(after));
         }
-        if self.write_state_page(cx, writer, log, (base, complete), None).is_none() {
+        if self.write_state_page(cx, writer, log, base, complete, None).is_none() {
             // The entry is too long for one datagram. Its first piece shows the peer that there is a version to
             // request.
             if let Some(slot) = self.store.first_after(log, base) {
@@ -534,13 +534,8 @@ mod tests {
             let sender =
                 Sender { addr: ([10, 0, 0, 1], 1).into(), id: owner, boot: BootId::from_u64(boot), slot: None };
             let range = StateRange { owner, life: 1, after: 0, upto: 5 };
-            serving.on_fetch(
-                (Instant::ZERO + after, soon),
-                &store,
-                (&sender, MemberSlot::FIRST),
-                (7, 1),
-                [range].into_iter(),
-            )
+            let transfer = Transfer::new(Instant::ZERO + after, &sender, MemberSlot::FIRST, Some(7), 1);
+            serving.on_fetch(&store, &sender, transfer, [range].into_iter(), soon)
         };
         let mut serving = Serving::new();
         for (after, is_answered) in [(Span::ZERO, true), (Span::millis(4), false), (soon, true)] {

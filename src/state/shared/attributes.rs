@@ -182,7 +182,7 @@ fn write_durable(
     let clock = states.reader().next_durable_clock(key, named_log(cx, members).generation, states.writers.host_era);
     let head = ContributionHead { absent, clock, ..ContributionHead::of_value(rule) };
     let log = states.writers.log_to_write(cx, &states.store, Role::Attributes);
-    let is_whole = states.write_encoded(cx, members, (log, &write), ttl, |states, cx, buf| {
+    let is_whole = states.write_encoded(cx, members, log, &write, ttl, |states, cx, buf| {
         let op = match content {
             Content::Value(value) => SharedOp::Set(value),
             Content::ValueOf(slot) => SharedOp::Set(states.reader().held_at(slot).map_or(&[], |own| own.content)),

@@ -17,6 +17,7 @@
 
 use arrayvec::ArrayVec;
 
+use super::set_elements::lists_removal;
 use super::values::{Held, has_part_upto, is_set};
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
@@ -111,8 +112,11 @@ impl<'a> Reader<'a> {
         }
         // A full store carries out tombstones without storing them.
         let is_cleaned = cx.life.refused_at.is_some() && self.writer_slot(&members.table, log).is_some();
-        if is_cleaned || id.kind() == LogKind::Totals && self.store.log(log).floor < write.version {
-            return is_cleaned;
+        if is_cleaned {
+            return true;
+        }
+        if id.kind() == LogKind::Totals && self.store.log(log).floor < write.version {
+            return false;
         }
         // The floor does not show who has dropped the entry. Others do so only while they hold its writer as gone.
         match self.writer_slot(&members.table, log) {
@@ -163,7 +167,7 @@ impl<'a> Reader<'a> {
             rank(&other) > rank(held)
                 && is_set(&other)
                 && self.is_at_all_members(cx, other.slot)
-                && Removals::of(other.content).any(|gone| gone == dot)
+                && lists_removal(&other, dot)
                 && !self.is_superseded(&other)
         })
     }
@@ -268,9 +272,9 @@ impl Cleaner<'_> {
         // Several removals of elements share one rewrite.
         let soon = if shape.is_unset_of_accounts() { now } else { now + self.cx.params.gossip_interval };
         let settled = soon + self.members.settle_time() + PAUSE_MIN;
-        if shape.is_unset_of_accounts()
-            || !shape.has_value() && shape.has_stamps() && self.states.reader().is_overfull(self.cx)
-        {
+        // An overfull store drops the targets of any unset at once.
+        let frees_room = !shape.has_value() && shape.has_stamps() && self.states.reader().is_overfull(self.cx);
+        if shape.is_unset_of_accounts() || frees_room {
             self.states.deadlines.bring_forward(now, slot, now);
         } else if shape.rule == Some(MergeRule::Set) {
             self.states.deadlines.bring_forward(now, slot, settled);
@@ -396,7 +400,8 @@ impl Cleaner<'_> {
         let keys = self.states.reader();
         let Some(held) = keys.held_at(slot) else { return Outcome::Stays };
         let is_unset = keys.is_superseded(&held);
-        if !(is_unset || keys.is_empty_part(held) && keys.has_other_keeper(&held)) {
+        let is_needless = is_unset || keys.is_empty_part(held) && keys.has_other_keeper(&held);
+        if !is_needless {
             return Outcome::Stays;
         }
         // A node that has just started does not know yet who is up.
@@ -407,7 +412,8 @@ impl Cleaner<'_> {
         }
         // An insertion replaces the earlier ones of its element, and a fold on the other side of a partition may drop it.
         let patience = self.members.settle_time() * CATCH_UP_SETTLE_TIMES;
-        if !is_unset && !keys.is_crowded(self.cx) && self.cx.life.stranding.was_in_minority(self.cx.now(), patience) {
+        let may_be_needed_again = !is_unset && self.cx.life.stranding.was_in_minority(self.cx.now(), patience);
+        if may_be_needed_again && !keys.is_crowded(self.cx) {
             return Outcome::Waits;
         }
         let group = if is_unset {

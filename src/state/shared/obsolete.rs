@@ -216,9 +216,12 @@ impl States {
         if is_cleaned_here(&held) {
             return self.cleaner(cx, members).clean_up_account(slot, budget);
         }
-        let is_old_removal =
-            || entry.born.age(now) >= cx.params.tombstone_retention && keys.is_removal(now, members, slot);
-        if entry.stage() != EntryStage::Settled || !keys.is_obsolete(cx, &held) && !is_old_removal() {
+        if entry.stage() != EntryStage::Settled {
+            return false;
+        }
+        let is_old = entry.born.age(now) >= cx.params.tombstone_retention;
+        let is_needless = keys.is_obsolete(cx, &held) || is_old && keys.is_removal(now, members, slot);
+        if !is_needless {
             return false;
         }
         let overwritten = keys.overwritten_by(cx, &held).map(|by| (self.store.get(by.slot).born, by.head));

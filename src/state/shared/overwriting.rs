@@ -50,6 +50,11 @@ pub(super) fn must_name(head: &ContributionHead, shape: Shape) -> bool {
     !(relies_on_time(head) && shape.has_clock()) && (head.rule.replaces() && !shape.is_in_totals() || shape.has_value())
 }
 
+/// Whether an entry of a log may name one of this shape. A log of values names no [account](super).
+fn may_name(log: LogId, shape: Shape) -> bool {
+    log.kind() != LogKind::Values || !shape.is_part()
+}
+
 fn relies_on_time(head: &ContributionHead) -> bool {
     head.rule == MergeRule::Latest && !head.absent
 }
@@ -101,8 +106,7 @@ impl Reader<'_> {
     ) -> Overwritten {
         // The same log's previous entry for the key is replaced implicitly, and need not be listed.
         let is_other = |stamp: &Stamp| stamp.log() != log;
-        let may_name = move |shape: Shape| log.kind() != LogKind::Values || !shape.is_part();
-        let is_whole = self.each_counting(key, move |shape| !may_name(shape)).all(|held| !is_other(&held.stamp));
+        let is_whole = self.each_counting(key, move |shape| !may_name(log, shape)).all(|held| !is_other(&held.stamp));
         let mut result = Overwritten { has_all: true, is_whole, has_chains: false };
         if self.contributions_to(key).all(|held| !is_other(&held.stamp) && !held.has_stamps()) {
             return result;
@@ -111,10 +115,11 @@ impl Reader<'_> {
             let mut urgent = self.to_name(log, key, *head);
             result.is_whole = result.is_whole && urgent.all(|held| name(&held, writer));
         }
-        if log.kind() == LogKind::Values || log.kind() == LogKind::Named && writer.stamps_left() >= ROOM_FOR_CHAINS {
+        let is_named_with_room = log.kind() == LogKind::Named && writer.stamps_left() >= ROOM_FOR_CHAINS;
+        if log.kind() == LogKind::Values || is_named_with_room {
             result.has_chains = self.name_chains(log, key, writer);
         }
-        let is_wanted = |shape: Shape| may_name(shape) && (shape.has_value() || log.kind() != LogKind::Totals);
+        let is_wanted = |shape: Shape| may_name(log, shape) && (shape.has_value() || log.kind() != LogKind::Totals);
         let mut counting = self.each_counting(key, is_wanted).filter(|held| is_other(&held.stamp));
         result.has_all = counting.all(|held| name(&held, writer));
         result.is_whole &= result.has_all || relies_on_time(head);
@@ -125,28 +130,37 @@ impl Reader<'_> {
         } else {
             // Nobody but its writer drops such a write from a named log, and its time may be far ahead.
             result.is_whole &= has_former || log.kind() != LogKind::Named || !relies_on_time(head);
-            // The program has not seen a value that seems expired, so the write is concurrent with it.
-            let is_seen = |held: &Held<'_>| !self.estimates.seems_expired(held.slot);
-            let is_wanted =
-                move |shape: Shape| shape.has_value() && may_name(shape) && !shape.is_excluded(Exclusion::SeemsExpired);
-            for held in self.shaped(key, is_wanted).filter(|held| is_other(&held.stamp) && is_seen(held)) {
-                if !self.name_chains_freed_by(log, key, held.stamp, writer) || !name(&held, writer) {
-                    break;
-                }
-            }
-            let stamps_max = writer.stamp_count().max(EARLIER_WANTED) + EARLIER_WANTED;
-            let listing = self.shaped(key, |shape| shape.has_stamps() && !shape.is_in_totals());
-            let earlier = listing.flat_map(|held| held.named_stamps()).take(EARLIER_TRIED).filter(is_other);
-            for stamp in earlier.filter(|stamp| self.may_be_held_elsewhere(members, key, stamp)) {
-                if writer.stamp_count() >= stamps_max
-                    || !self.name_chains_freed_by(log, key, stamp, writer)
-                    || writer.add_stamp(stamp).is_none()
-                {
-                    break;
-                }
-            }
+            self.name_other_values(log, key, writer);
+            self.name_earlier_writes(members, log, key, writer);
         }
         result
+    }
+
+    /// Lists the values of other logs, also those that no longer count, as far as there is room.
+    fn name_other_values(self, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) {
+        // The program has not seen a value that seems expired, so the write is concurrent with it.
+        let is_wanted = move |shape: Shape| {
+            shape.has_value() && may_name(log, shape) && !shape.is_excluded(Exclusion::SeemsExpired)
+        };
+        let others = self.shaped(key, is_wanted).filter(|held| held.stamp.log() != log);
+        for held in others.filter(|held| !self.estimates.seems_expired(held.slot)) {
+            if !self.name_chains_freed_by(log, key, held.stamp, writer) || !name(&held, writer) {
+                break;
+            }
+        }
+    }
+
+    /// Lists a few [earlier writes](EARLIER_WANTED) that other members may still have, as far as there is room.
+    fn name_earlier_writes(self, members: &Members, log: LogId, key: &[u8], writer: &mut ContributionWriter<'_>) {
+        let stamps_max = writer.stamp_count().max(EARLIER_WANTED) + EARLIER_WANTED;
+        let listing = self.shaped(key, |shape| shape.has_stamps() && !shape.is_in_totals());
+        let earlier = listing.flat_map(|held| held.named_stamps()).take(EARLIER_TRIED);
+        for stamp in earlier.filter(|stamp| stamp.log() != log && self.may_be_held_elsewhere(members, key, stamp)) {
+            let has_room = writer.stamp_count() < stamps_max && self.name_chains_freed_by(log, key, stamp, writer);
+            if !has_room || writer.add_stamp(stamp).is_none() {
+                break;
+            }
+        }
     }
 
     /// Lists again the chains below the entries that a log's next one replaces: its previous entry for the key, and those of

@@ -38,10 +38,18 @@ pub(crate) struct Element<'a> {
     pub element: &'a [u8],
 }
 
+/// One bit for each addition in an entry.
+type ElementBits = Bits<{ ELEMENTS_MAX / 64 }>;
+
+/// Whether an entry of a set lists the removal of an addition.
+pub(super) fn lists_removal(held: &Held<'_>, dot: Dot) -> bool {
+    Removals::of(held.content).any(|gone| gone == dot)
+}
+
 /// Whether `remover` removes the addition `dot`. An [inexact](Removals::inexact_of) removal refers to the element by
 /// `holder`, the member whose contribution stores it, and not by the member that added it.
 fn removes(remover: &Held<'_>, holder: NodeId, dot: Dot) -> bool {
-    Removals::of(remover.content).any(|gone| gone == dot)
+    lists_removal(remover, dot)
         || dot.owner != holder && Removals::inexact_of(remover.content).any(|gone| gone == Dot { owner: holder, ..dot })
 }
 
@@ -87,33 +95,11 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a bit for each addition in a contribution, set if the addition was removed.
-    fn removed_in(self, holder: &Held<'a>) -> Bits<{ ELEMENTS_MAX / 64 }> {
+    fn removed_in(self, holder: &Held<'a>) -> ElementBits {
         let (log, mut removed) = (holder.stamp.log(), Bits::NONE);
         let dots: ArrayVec<Dot, ELEMENTS_MAX> = elements_of(log.owner, holder.content).map(|(dot, _)| dot).collect();
         if dots.iter().all(|dot| dot.log() == log) {
-            let apply = |removed: &mut Bits<{ ELEMENTS_MAX / 64 }>, by: Held<'_>| {
-                for gone in Removals::of(by.content).filter(|gone| is_set(&by) && gone.log() == log) {
-                    dots.iter()
-                        .enumerate()
-                        .filter(|(_, dot)| dot.tag == gone.tag)
-                        .for_each(|(nth, _)| removed.set(nth));
-                }
-            };
-            // All members may have removed the same addition. One of them is enough, and often has the next ones too.
-            let key = (holder.key, shared_hash(holder.key));
-            for (nth, dot) in dots.iter().enumerate() {
-                if removed.get(nth) {
-                    continue;
-                }
-                let removers = self.store.mentioning_from(key, Mention::Removal(*dot), None);
-                for by in removers.filter_map(|(_, slot)| self.held_at(slot)) {
-                    apply(&mut removed, by);
-                    if removed.get(nth) {
-                        break;
-                    }
-                }
-            }
-            return removed;
+            return self.removed_among(holder.key, log, &dots);
         }
         // The elements were taken over from other logs.
         for (nth, dot) in dots.iter().enumerate() {
@@ -124,6 +110,40 @@ impl<'a> Reader<'a> {
             }
         }
         removed
+    }
+
+    /// Like [`Self::removed_in`], for additions that are all of one log.
+    fn removed_among(self, key: &'a [u8], log: LogId, dots: &[Dot]) -> ElementBits {
+        let (hash, mut removed) = (shared_hash(key), Bits::NONE);
+        for (nth, dot) in dots.iter().enumerate() {
+            if removed.get(nth) {
+                continue;
+            }
+            // All members may have removed the same addition. One of them is enough, and often has the next ones too.
+            let removers = self.store.mentioning_from(key, hash, Mention::Removal(*dot), None);
+            for by in removers.filter_map(|(_, slot)| self.held_at(slot)).filter(is_set) {
+                for gone in Removals::of(by.content).filter(|gone| gone.log() == log) {
+                    dots.iter().enumerate().filter(|(_, it)| it.tag == gone.tag).for_each(|(at, _)| removed.set(at));
+                }
+                if removed.get(nth) {
+                    break;
+                }
+            }
+        }
+        removed
+    }
+
+    /// Returns the entries of a set that have an addition.
+    fn holders_with(self, key: &'a [u8], dot: Dot) -> impl Iterator<Item = Held<'a>> + 'a {
+        self.holders_of(dot.log(), key).filter(move |held| has_dot(held, dot))
+    }
+
+    /// Whether the next entry of a log has to list the removal of an addition, since no other entry does.
+    fn lacks_removal(self, log: LogId, key: &'a [u8], dot: Dot) -> bool {
+        // The new entry lacks the log's own addition, so only a copy of that needs a removal.
+        let is_own = self.holders_with(key, dot).map(|held| held.stamp.log()).eq([log]);
+        let mut removers = self.mentioning(key, Mention::Removal(dot)).filter(is_set);
+        !is_own && !removers.any(|by| lists_removal(&by, dot))
     }
 
     /// Returns the entries of a set that may have additions of a log: its own, and those that have taken some over.
@@ -163,22 +183,16 @@ impl<'a> Reader<'a> {
         if let Some(former) = self.contribution_in(log, key).filter(is_set) {
             self.needed_removals(cx, members, former).try_for_each(|dot| writer.add_removal(dot))?;
         }
-        let holders = |dot: Dot| self.holders_of(dot.log(), key).filter(move |held| has_dot(held, dot));
-        let is_left = |dot: &Dot| {
-            // The new entry lacks the log's own addition, so only a copy of that needs a removal.
-            let is_own = holders(*dot).map(|held| held.stamp.log()).eq([log]);
-            let mut removers = self.mentioning(key, Mention::Removal(*dot)).filter(is_set);
-            !is_own && !removers.any(|by| Removals::of(by.content).any(|gone| gone == *dot))
-        };
         let (mut listed, mut is_whole) = (Chunk::new(), true);
-        for dot in additions.iter().copied().filter(is_left) {
+        for dot in additions.iter().copied().filter(|dot| self.lacks_removal(log, key, *dot)) {
             is_whole = writer.add_removal(dot).is_some();
             if !is_whole {
                 break;
             }
             listed.push(dot);
         }
-        for holder in listed.iter().flat_map(|dot| holders(*dot)).filter(|held| held.stamp.log() != log) {
+        for holder in listed.iter().flat_map(|dot| self.holders_with(key, *dot)).filter(|held| held.stamp.log() != log)
+        {
             self.adopt_removals(&holder, &mut writer);
         }
         (inserts || is_whole || !listed.is_empty()).then(|| (writer.finish(), is_whole || inserts))
@@ -195,8 +209,7 @@ impl<'a> Reader<'a> {
             last.insert(known.unwrap_or_else(|| (held.slot, self.elements_left(held).next().is_some()))).1
         };
         for dot in Removals::of(from.content) {
-            let has_elements = |held: Held<'_>| has_dot(&held, dot) && has_any(held);
-            if self.holders_of(dot.log(), from.key).any(has_elements) {
+            if self.holders_with(from.key, dot).any(&mut has_any) {
                 let _left_out_if_full = writer.add_removal(dot);
             }
         }
@@ -219,7 +232,7 @@ impl<'a> Reader<'a> {
     pub(super) fn needs_removal(self, cx: &Context, members: &Members, key: &[u8], dot: Dot, age: Span) -> bool {
         let added = dot.log().at(dot.tag.into());
         self.is_unseen(&added)
-            || self.holders_of(dot.log(), key).any(|held| has_dot(&held, dot))
+            || self.holders_with(key, dot).next().is_some()
             || !self.is_gone_everywhere(cx, members, key, added, age)
     }
 
@@ -235,28 +248,36 @@ impl<'a> Reader<'a> {
 
     /// Whether an element would count at some member without the removals in a superseded contribution.
     fn keeps_elements_out(self, cx: &Context, held: &Held<'_>) -> bool {
+        if !is_set(held) {
+            return false;
+        }
+        let mut last_unset: Option<Stamp> = None;
+        Removals::of(held.content).any(|dot| {
+            // Successive removals are usually of the same log.
+            let unset = match last_unset {
+                Some(unset) if unset.log() == dot.log() => unset,
+                Some(_) | None => *last_unset.insert(self.last_unset_beside(cx, held, dot.log())),
+            };
+            !unset.covers(&dot.log().at(dot.tag.into())) && self.may_be_held_beside(cx, held, dot)
+        })
+    }
+
+    /// Returns the last write of a log that all members should know as unset without `held`, or else the version 0.
+    fn last_unset_beside(self, cx: &Context, held: &Held<'_>, log: LogId) -> Stamp {
         /// Each unset leads to another check when it settles, so this one need not look at all of them.
         const TRIED: usize = 256;
-        let is_other = |other: &Held<'_>| other.slot != held.slot;
-        let unset_upto = |log: LogId| {
-            let is_wanted = |other: &Held<'_>| is_other(other) && self.is_at_all_members(cx, other.slot);
-            self.last_named(held.key, log.at(u64::MAX), TRIED, |_| true, is_wanted)
-                .map_or(log.at(0), |named| named.stamp)
+        let is_wanted = |other: &Held<'_>| other.slot != held.slot && self.is_at_all_members(cx, other.slot);
+        self.last_named(held.key, log.at(u64::MAX), TRIED, |_| true, is_wanted).map_or(log.at(0), |named| named.stamp)
+    }
+
+    /// Whether some member may have an addition in another entry than `held`.
+    fn may_be_held_beside(self, cx: &Context, held: &Held<'_>, dot: Dot) -> bool {
+        // Other members may still have the former entry of a log that has dropped the element.
+        let may_have_it = |other: Held<'_>| {
+            has_dot(&other, dot) || other.stamp.log() == dot.log() && !self.is_at_all_members(cx, other.slot)
         };
-        let mut unset: Option<Stamp> = None;
-        let would_count = |dot: Dot| {
-            let added = dot.log().at(dot.tag.into());
-            // Successive removals are usually of the same log.
-            let unset =
-                *unset.insert(unset.filter(|unset| unset.log() == dot.log()).unwrap_or_else(|| unset_upto(dot.log())));
-            // Other members may still have the former entry of a log that has dropped the element.
-            let may_have_it = |other: Held<'_>| {
-                has_dot(&other, dot) || other.stamp.log() == dot.log() && !self.is_at_all_members(cx, other.slot)
-            };
-            !unset.covers(&added)
-                && (self.is_unseen(&added) || self.holders_of(dot.log(), held.key).filter(is_other).any(may_have_it))
-        };
-        is_set(held) && Removals::of(held.content).any(would_count)
+        self.is_unseen(&dot.log().at(dot.tag.into()))
+            || self.holders_of(dot.log(), held.key).filter(|other| other.slot != held.slot).any(may_have_it)
     }
 }
 
@@ -277,7 +298,7 @@ impl<'a> Reader<'a> {
         step: Budget,
     ) -> (Chunk, bool) {
         let (mut chunk, len_max) = (Chunk::new(), CHUNK.min(step.left().div_ceil(Budget::CHANGE).max(1) as usize));
-        for (at, slot) in self.store.mentioning_from((key, shared_hash(key)), Mention::Element(element), *position) {
+        for (at, slot) in self.store.mentioning_from(key, shared_hash(key), Mention::Element(element), *position) {
             *position = Some(at);
             for dot in self.held_at(slot).into_iter().flat_map(|held| self.additions_in(held, element)) {
                 if chunk.len() == len_max {

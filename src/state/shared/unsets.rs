@@ -38,6 +38,17 @@ pub(crate) struct Unsets {
     class: Class,
 }
 
+/// Returns the most stamps that it takes to name an entry of this shape, in a retraction with room for `stamps_max`.
+fn stamps_to_name(shape: Shape, stamps_max: usize) -> usize {
+    match shape.rule {
+        _ if shape.is_taker() => stamps_max.max(1),
+        Some(MergeRule::Counter) if shape.is_in_totals() => 2,
+        // It may be a checkpoint's total, which is named with its checksum.
+        Some(MergeRule::Counter | MergeRule::Max | MergeRule::Min) if !shape.is_in_totals() => stamps_max.clamp(1, 2),
+        Some(_) | None => 1,
+    }
+}
+
 impl Default for Unsets {
     fn default() -> Self {
         Self { class: Class::Bulk }
@@ -71,19 +82,10 @@ impl<'a> Targets<'a> {
     fn room(&self, states: &States, cx: &Context) -> Result<LogRoom, Refusal> {
         let max = value_len_max(cx, self.key);
         let stamps_max = ContributionWriter::stamps_max(max);
-        let stamps_each = |shape: Shape| match shape.rule {
-            _ if shape.is_taker() => stamps_max.max(1),
-            Some(MergeRule::Counter) if shape.is_in_totals() => 2,
-            // It may be a checkpoint's total, which is named with its checksum.
-            Some(MergeRule::Counter | MergeRule::Max | MergeRule::Min) if !shape.is_in_totals() => {
-                stamps_max.clamp(1, 2)
-            }
-            Some(_) | None => 1,
-        };
         let lists = states.store.lists_left(self.key).filter(|(shape, _)| self.has_all(*shape));
         let ahead = self.ahead.filter(|count| *count > 0).map(|count| (1, count));
         let (mut entries, mut stamps) = (0, 0);
-        for (each, len) in lists.map(|(shape, len)| (stamps_each(shape), len)).chain(ahead) {
+        for (each, len) in lists.map(|(shape, len)| (stamps_to_name(shape, stamps_max), len)).chain(ahead) {
             if each > stamps_max {
                 return Err(Refusal::ValueTooLong { got: max + 1, max });
             }

@@ -150,7 +150,10 @@ impl<'a> Reader<'a> {
             return Ok(Some(Encoded { len: writer.len(), is_whole, has_chains: false }));
         }
         let overwritten = self.name_overwritten(members, log, key, &head, &mut writer);
-        if !overwritten.has_all && writer.stamp_count() == 0 && rule == MergeRule::Conflict && !head.absent {
+        // A value with the rule `Conflict` replaces others only by their names.
+        let needs_names = rule == MergeRule::Conflict && !head.absent;
+        let has_no_name = !overwritten.has_all && writer.stamp_count() == 0;
+        if needs_names && has_no_name {
             return Err(too_long(1));
         }
         Ok(Some(Encoded { len: writer.len(), is_whole: overwritten.is_whole, has_chains: overwritten.has_chains }))
@@ -172,6 +175,21 @@ impl<'a> Reader<'a> {
     fn account(self, log: LogId, key: &'a [u8], rule: MergeRule) -> Option<Held<'a>> {
         let account = self.contribution_in(log, key).filter(|held| held.head.rule == rule && !held.head.absent);
         self.counted(account?)
+    }
+
+    /// Whether a log can tag a further element. A tag is the version of the write, in 32 bits.
+    fn has_tags_left(self, log: LogId) -> bool {
+        self.next_stamp(log).version <= u32::MAX.into()
+    }
+
+    /// Whether a log's entry for a set can take a further element or removal, and so grow by `growth` bytes.
+    fn has_room_in_set(self, cx: &Context, log: LogId, key: &'a [u8], growth: usize) -> bool {
+        let fits = self.contribution_in(log, key).is_none_or(|held| {
+            // The content begins with the numbers of elements and of removals, in a byte each.
+            held.content.iter().take(2).all(|count| *count < u8::MAX)
+                && self.store.value(held.slot).len() + growth <= value_len_max(cx, key)
+        });
+        fits && self.has_tags_left(log)
     }
 
     /// Returns the stamp that the next write to a log of this node will have.
@@ -245,9 +263,7 @@ impl States {
         additions: &[Dot],
     ) -> Result<(), Refusal> {
         let (key, change) = (write.key, Change { write, additions });
-        // The tag of an element has 32 bits.
-        let has_tags = |keys: Reader<'_>, log| keys.next_stamp(log).version <= u32::MAX.into();
-        let is_usable = |log| self.writers.is_writable(&self.store, log) && has_tags(self.reader(), log);
+        let is_usable = |log| self.writers.is_writable(&self.store, log) && self.reader().has_tags_left(log);
         if let Some(log) = self.reader().own_holder(key, element, additions, is_usable) {
             match self.write_contribution(cx, members, log, change, MergeRule::Set, None) {
                 Ok(false) | Err(Refusal::ValueTooLong { .. }) => {}
@@ -258,15 +274,7 @@ impl States {
         // The loop ends, because each iteration removes something or fails.
         loop {
             let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
-            let has_room = |log| {
-                let fits = |held: Held<'_>| {
-                    // The content begins with the numbers of elements and of removals, in a byte each.
-                    held.content.iter().take(2).all(|count| *count < u8::MAX)
-                        && keys.store.value(held.slot).len() + growth <= value_len_max(cx, key)
-                };
-                keys.contribution_in(log, key).is_none_or(fits) && has_tags(keys, log)
-            };
-            let log = self.writers.log_with_room(cx, &self.store, has_room);
+            let log = self.writers.log_with_room(cx, &self.store, |log| keys.has_room_in_set(cx, log, key, growth));
             if self.write_contribution(cx, members, log, change, MergeRule::Set, None)? {
                 return Ok(());
             }
@@ -296,7 +304,7 @@ impl States {
         let after_ms = latest.map_or(0, |clock| (clock >> LOGICAL_BITS) + 1);
         let clock = clock_at(after_ms.clamp(write.wall_ms, write.wall_ms.saturating_add(CLOCK_AHEAD_MAX_MS)));
         let head = ContributionHead { clock, ..ContributionHead::of_value(MergeRule::Conflict) };
-        self.write_encoded(cx, members, (log, write), ttl, |_, _, buf| {
+        self.write_encoded(cx, members, log, write, ttl, |_, _, buf| {
             let max = ContributionWriter::content_len_max(buf.len(), 0);
             let writer =
                 ContributionWriter::with(&head, buf, value).ok_or(Refusal::ValueTooLong { got: value.len(), max })?;
@@ -325,7 +333,7 @@ impl States {
         };
         let leaves_rule_open = is_plain && write.rule.is_none();
         let head = ContributionHead { rule, absent, retracts: false, leaves_rule_open, clock };
-        self.write_encoded(cx, members, (log, write), ttl, |states, cx, buf| {
+        self.write_encoded(cx, members, log, write, ttl, |states, cx, buf| {
             states.reader().encode_write(cx, members, log, change, head, buf)
         })
     }
@@ -335,7 +343,8 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        (log, write): (LogId, &SharedWrite<'_>),
+        log: LogId,
+        write: &SharedWrite<'_>,
         ttl: Option<Span>,
         encode: impl FnOnce(&Self, &Context, &mut [u8]) -> Result<Option<Encoded>, Refusal>,
     ) -> Result<bool, Refusal> {

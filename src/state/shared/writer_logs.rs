@@ -107,7 +107,8 @@ impl WriterLogs {
     /// Notes a log of any writer. A fold that takes it while this node is absent must not cover this node's later logs.
     pub(crate) fn note_era(&mut self, era: u32, opened_at: Instant) {
         let (newest, since) = self.newest_era;
-        if era <= ERA_MAX && (era > newest || era == newest && opened_at < since) {
+        let supersedes = era > newest || era == newest && opened_at < since;
+        if era <= ERA_MAX && supersedes {
             self.newest_era = (era, opened_at);
         }
     }

@@ -299,7 +299,7 @@ impl States {
             let continues = record.burst == self.gossip.burst;
             let base = if continues { record.burst_upto } else { base };
             let Some(room) = writer.remaining().checked_sub(STATE_PAGE_HEAD) else { return false };
-            let extent = self.store.page_extent(now, log, (base, upto), None, room);
+            let extent = self.store.page_extent(now, log, base, upto, None, room);
             if self.store.note_unfitting_entry(now, writer, base, &extent) {
                 // The first entry is too long for any datagram to this receiver. Send its first piece, so that the
                 // receiver requests the others. Then send the later entries of the log.
@@ -381,12 +381,13 @@ impl States {
         cx: &mut Context,
         writer: &mut Writer<'_>,
         log: LogSlot,
-        (base, upto): (u64, u64),
+        base: u64,
+        upto: u64,
         at_base: Option<EntrySlot>,
     ) -> Option<WrittenPage> {
         let now = cx.now();
         let room = writer.remaining().checked_sub(STATE_PAGE_HEAD)?;
-        let extent = self.store.page_extent(now, log, (base, upto), at_base, room);
+        let extent = self.store.page_extent(now, log, base, upto, at_base, room);
         self.store.note_unfitting_entry(now, writer, base, &extent);
         self.write_page_extent(cx, writer, log, base, extent)
     }

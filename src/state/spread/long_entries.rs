@@ -12,17 +12,35 @@ use crate::context::{Context, Sender};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::messages::state_piece::{CHUNK, StatePiece};
+use crate::state::repair::missing_versions::Gaps;
 use crate::state::repair::sync::answer_timeout;
 use crate::state::store::{LogId, Store};
-use crate::types::{Instant, NodeId};
+use crate::types::Instant;
 use crate::wire::{RawStatePage, STATE_ENTRY_MAX, StateHead, StatePage, Writer};
 
 /// The maximum length of the key and the value of an entry together, in bytes.
 pub(crate) const TEXT_LEN_MAX: usize = u16::MAX as usize - size_of::<RawStatePage>() - STATE_ENTRY_MAX;
 
-/// Identifies a page, which is a range of versions of one writer's log: the writer's id and generation, then the
-/// version before the range and the last version in it.
-type PageId = ((NodeId, u32), (u64, u64));
+/// Identifies a page: the versions of a log after `base` and up to `upto`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct PageId {
+    log: LogId,
+    base: u64,
+    upto: u64,
+}
+
+impl PageId {
+    const fn of(piece: &StatePiece<'_>) -> Self {
+        let ((owner, generation), (base, upto)) = (piece.log(), piece.versions());
+        Self { log: LogId { owner, generation }, base, upto }
+    }
+
+    /// Whether its entry is still missing. Nobody sends the rest of an entry that was overwritten meanwhile.
+    fn is_needed(self, store: &Store, gaps: &mut Gaps) -> bool {
+        let log = store.find_log(self.log.owner, self.log.generation);
+        log.is_some_and(|log| gaps.needs_long_page(store.log(log), self.upto - 1, self.upto))
+    }
+}
 
 /// The reassembly buffer for a long page. Only one page is reassembled at a time.
 #[derive(Debug)]
@@ -57,7 +75,7 @@ impl Assembly {
     /// Adds the chunks of a piece. If the piece belongs to another page than the chunks that arrived before, those
     /// chunks are discarded. Returns whether any chunk of the piece is new.
     fn add(&mut self, now: Instant, piece: &StatePiece<'_>) -> bool {
-        let page_id = Some((piece.log(), piece.versions()));
+        let page_id = Some(PageId::of(piece));
         if self.page_id != page_id || self.page_len != piece.whole() {
             (self.page_id, self.page_len, self.arrived) = (page_id, piece.whole(), 0);
         }
@@ -117,7 +135,7 @@ impl States {
         sender: Sender,
         piece: &StatePiece<'_>,
     ) -> PageResult {
-        let (now, ((owner, generation), versions)) = (cx.now(), (piece.log(), piece.versions()));
+        let (now, page_id @ PageId { log: id, base, upto }) = (cx.now(), PageId::of(piece));
         if !cx.is_member() || sender.slot.is_none() {
             return PageResult::Done;
         }
@@ -126,7 +144,7 @@ impl States {
             Ok(log) => log,
             Err(result) => return result,
         };
-        if !self.gaps.needs_long_page(self.store.log(log), versions) {
+        if !self.gaps.needs_long_page(self.store.log(log), base, upto) {
             cx.counters.state_known += 1;
             return PageResult::Done;
         }
@@ -134,28 +152,24 @@ impl States {
         let complete = self.store.log(log).complete;
         if piece.whole() > self.assembly.page.len() {
             cx.counters.state_refused += 1;
-            self.gaps.give_up(LogId { owner, generation }, now + members.settle_time());
+            self.gaps.give_up(id, now + members.settle_time());
             return PageResult::NoRoom;
         }
-        // Nobody sends the rest of an entry that was overwritten meanwhile.
-        let is_needed = |((owner, generation), (_, upto)): PageId| {
-            let log = self.store.find_log(owner, generation);
-            log.is_some_and(|log| self.gaps.needs_long_page(self.store.log(log), (upto - 1, upto)))
-        };
-        let is_other = self.assembly.page_id.filter(|id| *id != (piece.log(), versions)).is_some_and(is_needed);
+        let other = self.assembly.page_id.filter(|other| *other != page_id);
+        let is_other = other.is_some_and(|other| other.is_needed(&self.store, &mut self.gaps));
         if is_other
             && now.since(self.assembly.active_at)
                 < answer_timeout(cx, members, sender.slot.unwrap_or(MemberSlot::FIRST))
         {
             // The reassembly buffer is busy with another page, so request this one later.
-            self.gaps.add_before_page(now, sender, LogId { owner, generation }, complete, versions.1);
+            self.gaps.add_before_page(now, sender, id, complete, upto);
             return PageResult::Done;
         }
         if self.assembly.add(now, piece) {
-            self.gaps.note_chunk(LogId { owner, generation });
+            self.gaps.note_chunk(id);
         }
         if !self.assembly.is_complete() {
-            self.gaps.add_before_page(now, sender, LogId { owner, generation }, complete, versions.1);
+            self.gaps.add_before_page(now, sender, id, complete, upto);
             return PageResult::Done;
         }
         // Move the buffer out of `self`, because applying the page borrows `self` mutably.
@@ -165,11 +179,12 @@ impl States {
         let result = whole.map_or(PageResult::Damaged, |whole| self.on_state_page(cx, members, sender, &whole));
         (self.assembly.page, self.assembly.page_id) = (page, None);
         let gaps = &mut self.gaps;
-        let requested = gaps.find(owner, generation).filter(|index| sender.slot == Some(gaps.get(*index).supplier));
-        if requested.is_some_and(|index| gaps.is_any_missing(index, versions)) {
+        let requested =
+            gaps.find(id.owner, id.generation).filter(|index| sender.slot == Some(gaps.get(*index).supplier));
+        if requested.is_some_and(|index| gaps.is_any_missing(index, base, upto)) {
             // The page has not filled its gap, for instance because its sender has dropped ephemeral entries. Each new
             // chunk counts as progress, so the limit on fruitless requests would never be reached.
-            self.gaps.give_up(LogId { owner, generation }, now + members.settle_time());
+            self.gaps.give_up(id, now + members.settle_time());
         }
         result
     }
@@ -182,15 +197,15 @@ impl States {
         sender: Sender,
         piece: &StatePiece<'_>,
     ) -> Result<LogSlot, PageResult> {
-        let ((owner, generation), (_, upto)) = (piece.log(), piece.versions());
+        let PageId { log: id @ LogId { owner, generation }, upto, .. } = PageId::of(piece);
         let held = self.store.find_log(owner, generation);
         if is_own_present_log(cx, members, owner, generation) {
             let is_unwritten = self.note_unwritten(cx, members, sender, generation, upto);
             return if is_unwritten { Err(PageResult::Done) } else { held.ok_or(PageResult::Done) };
         }
-        if !is_plausible_page(&self.store, cx, members, held, LogId { owner, generation }, upto) {
+        if !is_plausible_page(&self.store, cx, members, held, id, upto) {
             return Err(PageResult::Done);
         }
-        held.map_or_else(|| self.log_for_page(cx, members, LogId { owner, generation }), Ok)
+        held.map_or_else(|| self.log_for_page(cx, members, id), Ok)
     }
 }

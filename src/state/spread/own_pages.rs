@@ -7,14 +7,14 @@
 //! one, even if no member and no log has that generation any more: an old unset would otherwise remove its new writes, and
 //! an old durable attribute would seem later than they are.
 
-use crate::bounded::EntrySlot;
+use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Sender};
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::encoding::{Contribution, DurableKey, Removals, elements_of, generation_in};
-use crate::state::store::{LogCursor, LogId, LogKind};
+use crate::state::store::{LogCursor, LogId, LogKind, Store};
 use crate::state::{Reader, States, named_log};
 use crate::types::{Incarnation, MergeRule, NodeId};
-use crate::wire::{StateEntry, WholePage};
+use crate::wire::{Draft, StateHead, WholePage};
 
 impl States {
     /// Handles a page of this node's present generation. If it has other writes than this node has made, another process
@@ -29,17 +29,7 @@ impl States {
     ) {
         let head = page.head();
         let own_log = self.store.find_log(head.owner, head.life);
-        let is_of_other_process = |entry: StateEntry<'_>| {
-            let held = own_log.and_then(|log| self.store.go_to_version(log, entry.draft.version));
-            // An own write above the floor is either held, or superseded by one that is.
-            let is_unknown = || {
-                let successor = self.store.find(head.owner, entry.draft.key).map(|slot| self.store.stamp_of(slot));
-                own_log.is_some_and(|log| entry.draft.version > self.store.log(log).floor)
-                    && successor.is_none_or(|stamp| (stamp.life, stamp.version) < (head.life, entry.draft.version))
-            };
-            held.map_or_else(is_unknown, |slot| self.store.get(slot).check != entry.draft.check)
-        };
-        if page.entries().any(is_of_other_process) {
+        if page.entries().any(|entry| is_of_other_process(&mut self.store, own_log, &head, &entry.draft)) {
             self.requests.raise_above = Some(head.life);
         } else {
             self.on_page_from(cx, members, sender.slot);
@@ -165,4 +155,16 @@ impl Generations {
         let mentioned = mentioned.map(|generation| Incarnation::new(generation, 0));
         mentioned.filter(|generation| generation.plausible_after(known.max(in_logs))).fold(in_logs, Incarnation::max)
     }
+}
+
+/// Whether an entry in a page of this node's present generation is none that this process has written.
+fn is_of_other_process(store: &mut Store, own_log: Option<LogSlot>, head: &StateHead, draft: &Draft<'_>) -> bool {
+    let Some(log) = own_log else { return false };
+    if let Some(slot) = store.go_to_version(log, draft.version) {
+        return store.get(slot).check != draft.check;
+    }
+    // An own write above the floor is either held, or superseded by one that is.
+    let successor = store.find(head.owner, draft.key).map(|slot| store.stamp_of(slot));
+    draft.version > store.log(log).floor
+        && successor.is_none_or(|stamp| (stamp.life, stamp.version) < (head.life, draft.version))
 }

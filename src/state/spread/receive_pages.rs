@@ -11,7 +11,7 @@
 use arrayvec::ArrayVec;
 
 use super::gossip::schedule_round_within;
-use super::store_entries::replaced_by;
+use super::store_entries::{Replaced, replaced_by};
 use crate::bounded::{EntrySlot, LogSlot, MemberSlot};
 use crate::context::{Context, Sender, Timer};
 use crate::members::{LOCAL_SLOT, Members};
@@ -52,6 +52,14 @@ pub(super) struct PageSource {
     sender: Sender,
     /// The estimated time for which the page was on its way: half of the round-trip time, or 0 if that is unknown.
     transit: Span,
+}
+
+/// A page that is being applied, with its sender and its log.
+#[derive(Clone, Copy)]
+struct Arrival<'a> {
+    sender: Sender,
+    log: LogSlot,
+    page: &'a WholePage<'a>,
 }
 
 /// The result of applying a page.
@@ -148,25 +156,23 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        LogId { owner, generation }: LogId,
+        id: LogId,
     ) -> Result<LogSlot, PageResult> {
-        if self.installed.voids(&self.store, LogId { owner, generation })
-            || self.installed.will_void(&self.store, LogId { owner, generation })
-        {
+        if self.installed.voids(&self.store, id) || self.installed.will_void(&self.store, id) {
             cx.counters.state_void += 1;
-            self.gaps.forget_log(LogId { owner, generation });
+            self.gaps.forget_log(id);
             return Err(PageResult::Done);
         }
         // The gossip about its last writes outlasts the owner.
-        if unwanted_generation(&self.store, cx, members, owner) == Some(generation) {
-            self.gaps.forget_log(LogId { owner, generation });
+        if unwanted_generation(&self.store, cx, members, id.owner) == Some(id.generation) {
+            self.gaps.forget_log(id);
             return Err(PageResult::Done);
         }
         let spare = if self.first_copy.is_restoring() { 0 } else { Store::reserve(&cx.params.limits).logs };
-        let log = self.log_leaving(cx, members, LogId { owner, generation }, spare);
+        let log = self.log_leaving(cx, members, id, spare);
         if log.is_none() {
             cx.counters.state_refused += 1;
-            self.gaps.give_up(LogId { owner, generation }, cx.now() + members.settle_time());
+            self.gaps.give_up(id, cx.now() + members.settle_time());
             self.note_refusal(cx, members);
         }
         log.ok_or(PageResult::NoRoom)
@@ -195,16 +201,16 @@ impl States {
         let floor = if self.store.is_about_to_end(log, head.floor) { 0 } else { head.floor };
         let (needed, complete) = (record.needed_after(floor), record.complete);
         let awaited = if cx.is_member() { end_to_await(record, &head, floor) } else { None };
-        if head.base > needed || awaited.is_some() || self.gaps.find(head.owner, head.life).is_some() {
-            let missing = (needed, awaited.unwrap_or(head.base).max(needed));
-            return self.apply_page_with_gaps(cx, members, sender, log, page, missing);
+        let (arrival, shows_gap) = (Arrival { sender, log, page }, head.base > needed || awaited.is_some());
+        if shows_gap || self.gaps.find(head.owner, head.life).is_some() {
+            return self.apply_page_with_gaps(cx, members, arrival, needed, awaited.unwrap_or(head.base).max(needed));
         }
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
         apply_removals(self, cx, log, page, &mut reused_versions);
         let has_later_versions = head.upto > complete;
         let stop = if has_later_versions || !reused_versions.is_empty() {
-            self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Advances))
+            self.apply_page(cx, members, arrival, &reused_versions, Watermark::Advances)
         } else {
             cx.counters.state_known += 1;
             None
@@ -224,13 +230,12 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        sender: Sender,
-        log: LogSlot,
-        page: &WholePage<'_>,
-        (needed, known): (u64, u64),
+        arrival: Arrival<'_>,
+        needed: u64,
+        known: u64,
     ) -> PageResult {
-        let now = cx.now();
-        let head = page.head();
+        let Arrival { sender, log, page } = arrival;
+        let (now, head) = (cx.now(), page.head());
         cx.counters.state_gaps += u64::from(head.base > needed);
         let root = self.root();
         let mut reused_versions = ReusedVersions::new();
@@ -249,13 +254,13 @@ impl States {
                 self.full_store(cx, members).apply_unsets_in(sender, log, page);
                 None
             } else {
-                self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays))
+                self.apply_page(cx, members, arrival, &reused_versions, Watermark::Stays)
             };
             self.note_root_change(now, root);
             return stop.unwrap_or(PageResult::Done);
         }
         apply_removals(self, cx, log, page, &mut reused_versions);
-        let stop = self.apply_page(cx, members, sender, log, page, (&reused_versions, Watermark::Stays));
+        let stop = self.apply_page(cx, members, arrival, &reused_versions, Watermark::Stays);
         if let Some(index) = self.gaps.find(head.owner, head.life)
             && stop.is_none()
         {
@@ -278,11 +283,11 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        sender: Sender,
-        log: LogSlot,
-        page: &WholePage<'_>,
-        (reused_versions, watermark): (&ReusedVersions, Watermark),
+        arrival: Arrival<'_>,
+        reused_versions: &ReusedVersions,
+        watermark: Watermark,
     ) -> Option<PageResult> {
+        let Arrival { sender, log, page } = arrival;
         let head = page.head();
         let source = source_of(members, sender);
         let (mut any_new, last_sample) = (false, self.forgetting.samples + SAMPLES_PER_PAGE);
@@ -290,8 +295,8 @@ impl States {
         let fills_holes = !advances && self.store.log(log).id().kind() != LogKind::Named;
         debug_assert!(!advances || head.base <= self.store.log(log).complete, "no version before the page is missing");
         for entry in page.entries() {
-            let complete = self.store.log(log).complete;
-            if entry.draft.version <= complete && !fills_holes && !reused_versions.contains(&entry.draft.version) {
+            let is_known = entry.draft.version <= self.store.log(log).complete && !fills_holes;
+            if is_known && !reused_versions.contains(&entry.draft.version) {
                 continue;
             }
             let has_searched_enough = self.forgetting.samples > last_sample && cx.is_member();
@@ -371,14 +376,7 @@ impl States {
         if has_ended && !self.reader().is_needed_unset_in(id, draft) {
             return EntryResult::Old;
         }
-        // A datagram has many tombstones, and each may replace an entry that is full of stamps.
-        if draft.nature.shared
-            && draft.nature.removed
-            && let [former] = replaced[..]
-        {
-            self.store.note_if_idle(former);
-        }
-        if draft.nature.shared && !Descent::prepare_replacement(self, cx, log, draft, &replaced) {
+        if draft.nature.shared && !self.prepare_shared_entry(cx, log, draft, &replaced) {
             return EntryResult::Early;
         }
         if !self.make_room_to_hold(cx, members, id, draft, &replaced) {
@@ -408,17 +406,30 @@ impl States {
         if is_expired && may_overwrite && !self.store.is_held_back(slot) {
             self.report_change(cx, slot, true);
         }
-        // Measure how long the change took to arrive. Leave out entries that were written before this node joined, its
-        // own ones that it gets back, and reserved ones such as the header of a log.
-        if cx.is_member()
-            && draft.key.first() != Some(&0)
-            && age <= now.since(self.joined_at)
-            && self.store.log(log).owner != cx.me.id
-        {
-            self.change_age.record(age);
-        }
+        self.record_change_age(cx, id, draft, age);
         self.on_entry_stored(cx, members, slot, Some(source.sender));
         EntryResult::New
+    }
+
+    /// Prepares the entries that a new one for a shared key replaces. Returns `false` if the new one has to wait.
+    fn prepare_shared_entry(&mut self, cx: &mut Context, log: LogSlot, draft: &Draft<'_>, replaced: &Replaced) -> bool {
+        // A datagram has many tombstones, and each may replace an entry that is full of stamps.
+        if draft.nature.removed
+            && let [former] = replaced[..]
+        {
+            self.store.note_if_idle(former);
+        }
+        Descent::prepare_replacement(self, cx, log, draft, replaced)
+    }
+
+    /// Measures how long a change took to arrive. Leaves out entries that were written before this node joined, its
+    /// own ones that it gets back, and reserved ones such as the header of a log.
+    fn record_change_age(&mut self, cx: &Context, log: LogId, draft: &Draft<'_>, age: Span) {
+        let is_since_join = cx.is_member() && age <= cx.now().since(self.joined_at);
+        let is_of_other_program = log.owner != cx.me.id && draft.key.first() != Some(&0);
+        if is_since_join && is_of_other_program {
+            self.change_age.record(age);
+        }
     }
 }
 

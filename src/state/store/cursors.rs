@@ -68,11 +68,10 @@ impl LogCursor {
         if store.log(self.log).id() != self.id || store.is_hidden(self.log) {
             return None;
         }
-        let is_there = |(slot, version): &(EntrySlot, u64)| {
-            store.get(*slot).is_held() && store.get(*slot).write_id() == (self.log, *version)
+        let slot = match self.next {
+            Some((slot, version)) if store.holds_at(slot, self.log, version) => slot,
+            Some(_) | None => store.first_after(self.log, self.after)?,
         };
-        let slot =
-            self.next.filter(is_there).map(|(slot, _)| slot).or_else(|| store.first_after(self.log, self.after))?;
         self.after = store.get(slot).version();
         self.next = store.next_in_log(slot).map(|next| (next, store.get(next).version()));
         Some(slot)

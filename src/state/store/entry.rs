@@ -199,10 +199,16 @@ impl Entry {
         self.flags & 16 != 0
     }
 
-    /// Whether the entry is one member's contribution to a shared key, which all members may write.
+    /// Whether the entry belongs to a shared key, which all members may write.
     #[must_use]
     pub const fn is_shared(&self) -> bool {
         self.flags & 8 != 0
+    }
+
+    /// Whether the entry is one writer's contribution to a shared key, and not its tombstone.
+    #[must_use]
+    pub const fn is_contribution(&self) -> bool {
+        self.is_shared() && !self.is_tombstone()
     }
 }
 

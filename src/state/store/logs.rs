@@ -121,6 +121,12 @@ impl Log {
         self.last == 0
     }
 
+    /// Whether the log has neither entries nor stubs, so that it may be released.
+    #[must_use]
+    pub const fn is_vacant(&self) -> bool {
+        self.is_empty() && self.stubs == 0
+    }
+
     /// Returns the part of the state fingerprint that comes from this log.
     #[must_use]
     pub const fn sum(&self) -> u64 {
@@ -280,7 +286,7 @@ impl Store {
     /// Removes a log that has no entries, not even superseded ones.
     pub fn release_log(&mut self, at: LogSlot) {
         let log = self.records.logs[at.index()];
-        assert!(log.in_use && log.is_empty() && log.stubs == 0, "nothing of it is held or counted");
+        assert!(log.in_use && log.is_vacant(), "nothing of it is held or counted");
         debug_assert_eq!((log.sum, log.ephemeral_sum), (0, 0), "a released log does not count in the fingerprint");
         self.track_release(at);
         self.unindex_log(at);

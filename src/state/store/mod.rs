@@ -403,7 +403,12 @@ impl Store {
     /// Whether a slot has the same entry as before. A write of this node may remove other entries, and take their
     /// slots.
     pub fn still_holds(&self, slot: EntrySlot, entry: &Entry) -> bool {
-        self.get(slot).is_held() && self.get(slot).write_id() == entry.write_id()
+        self.holds_at(slot, entry.log(), entry.version())
+    }
+
+    /// Whether a slot has the entry with this version of a log. A cursor asks this before it relies on a slot.
+    pub fn holds_at(&self, slot: EntrySlot, log: LogSlot, version: u64) -> bool {
+        self.try_get(slot).is_some_and(|entry| entry.is_held() && entry.write_id() == (log, version))
     }
 
     /// Whether an entry still matches the hash that its owner gave it.

@@ -348,7 +348,7 @@ fn each_list(key_hash: NodeId, new: &Contribution<'_>, mut add: impl FnMut(ListI
 impl Store {
     /// Returns the slots of the entries of a shared key that may have a mention.
     pub fn mentioning<'a>(&'a self, key: &'a [u8], mention: Mention<'a>) -> impl Iterator<Item = EntrySlot> + 'a {
-        self.mentioning_from((key, shared_hash(key)), mention, None).map(|(_, slot)| slot)
+        self.mentioning_from(key, shared_hash(key), mention, None).map(|(_, slot)| slot)
     }
 
     /// Returns `len` of the entries that may have a mention, or all if there are no more. `seed` selects them.
@@ -363,13 +363,14 @@ impl Store {
         let list = mention.list(hash);
         let from = self.names.list_from(list, None).nth(len).and_then(|_| self.names.any_position(list, seed));
         let around = from.into_iter().flat_map(move |_| self.mentioning(key, mention));
-        self.mentioning_from((key, hash), mention, from).map(|(_, slot)| slot).chain(around).take(len)
+        self.mentioning_from(key, hash, mention, from).map(|(_, slot)| slot).chain(around).take(len)
     }
 
     /// Like [`Store::mentioning`], for a key with its hash, and from a [position](Names::list_from) on.
     pub fn mentioning_from<'a>(
         &'a self,
-        (key, hash): (&'a [u8], NodeId),
+        key: &'a [u8],
+        hash: NodeId,
         mention: Mention<'a>,
         from: Option<u32>,
     ) -> impl Iterator<Item = (u32, EntrySlot)> + 'a {
@@ -392,7 +393,7 @@ impl Store {
 
     /// Returns the entries from which the entry in `slot` may take something away, some of them repeatedly.
     pub fn dependents(&self, slot: EntrySlot) -> impl Iterator<Item = EntrySlot> {
-        let entry = self.try_get(slot).filter(|entry| entry.is_held() && entry.is_shared() && !entry.is_tombstone());
+        let entry = self.try_get(slot).filter(|entry| entry.is_held() && entry.is_contribution());
         entry.map(|_| self.key(slot)).into_iter().flat_map(move |key| {
             let named = self.logs_named_by(slot).flat_map(move |log| self.contributions_by(log, key));
             named.chain(self.takers(key))

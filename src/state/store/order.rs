@@ -292,16 +292,14 @@ impl Store {
         &self,
         now: Instant,
         log: LogSlot,
-        (base, upto): (u64, u64),
+        base: u64,
+        upto: u64,
         at_base: Option<EntrySlot>,
         room: usize,
     ) -> PageExtent {
         let (mut left, mut before) = (room, base);
         let &Log { owner, generation, .. } = self.log(log);
-        let is_there = |slot: &EntrySlot| {
-            self.try_get(*slot).is_some_and(|entry| entry.is_held() && entry.write_id() == (log, base))
-        };
-        let (in_front, first) = match at_base.filter(is_there) {
+        let (in_front, first) = match at_base.filter(|slot| self.holds_at(*slot, log, base)) {
             Some(at_base) => (Some(at_base), self.next_in_log(at_base)),
             None => self.neighbours(log, base),
         };

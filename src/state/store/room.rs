@@ -262,12 +262,10 @@ impl Store {
     /// with `freed` bytes are removed before.
     pub fn check_room_replacing(&self, replaced: u32, freed: usize, bytes: usize) -> Result<(), Full> {
         let (arena, reserved) = (&self.records.arena, self.all_reserved());
+        let has_bytes = arena.has_room(freed, bytes) && bytes + reserved.bytes <= freed + arena.bytes_left();
         if self.held_count - replaced + reserved.entries as u32 >= self.entries_max {
             Err(Full::Entries)
-        } else if arena.has_room(freed, bytes)
-            && bytes + reserved.bytes <= freed + arena.bytes_left()
-            && self.names.has_room()
-        {
+        } else if has_bytes && self.names.has_room() {
             Ok(())
         } else {
             Err(Full::Bytes)

@@ -337,11 +337,11 @@ impl Store {
     /// Notes an entry that is about to be removed or replaced.
     pub(super) fn note_removed(&mut self, slot: EntrySlot) {
         self.update_plain_sum(slot, u64::wrapping_sub);
+        let is_followed = self.changed.is_some() || self.read.is_some();
         // The slots of a log were marked when it was hidden.
-        if self.changed.is_none() && self.read.is_none() || self.is_in_hidden_log(slot) {
-            return;
+        if is_followed && !self.is_in_hidden_log(slot) {
+            self.mark_changed(slot);
         }
-        self.mark_changed(slot);
     }
 
     fn update_plain_sum(&mut self, slot: EntrySlot, apply: fn(u64, u64) -> u64) {

@@ -63,13 +63,7 @@ const _: () = {
     assert!(size_of::<RawSums>() == 1024);
     assert!(bucket_of(NodeId::from_u64(u64::MAX)) == BUCKETS - 1);
     assert!(bucket_range(BUCKETS - 1).1.as_u64() == u64::MAX, "the buckets cover all ids");
-    assert!(
-        crate::wire::OVERHEAD_INTRO
-            + crate::wire::OVERHEAD_SEALED
-            + crate::wire::sections::SECTION_HEADER
-            + size_of::<RawSums>()
-            <= crate::wire::MIN_MAX_DATAGRAM
-    );
+    assert!(size_of::<RawSums>() <= crate::wire::BODY_ON_EVERY_PATH);
 };
 
 /// The range of node ids that a listing covers. It comes before the claims.

@@ -158,13 +158,7 @@ const _: () = {
     assert!(size_of::<RawStateSums>() == 1028 && align_of::<RawStateSums>() == 1);
     assert!(STATE_BUCKETS.is_power_of_two() && STATE_BUCKETS.is_multiple_of(WORD));
     assert!(state_bucket_range(STATE_BUCKETS - 1).1.as_u64() == u64::MAX, "the buckets cover all ids");
-    assert!(
-        crate::wire::OVERHEAD_INTRO
-            + crate::wire::OVERHEAD_SEALED
-            + crate::wire::sections::SECTION_HEADER
-            + size_of::<RawStateSums>()
-            <= crate::wire::MIN_MAX_DATAGRAM
-    );
+    assert!(size_of::<RawStateSums>() <= crate::wire::BODY_ON_EVERY_PATH);
 };
 
 /// The fixed part of a listing, which is a digest of the versions that a node holds. It says which writers are covered.

@@ -214,7 +214,8 @@ impl Endpoint {
         self.pending.work |= has_steps;
         let group = self.grouped.as_deref().map(|grouped| &grouped.group);
         let awaits_others = !self.only_rumors && group.is_some_and(|group| !group.are_rumor_loops_closed());
-        if has_steps || now < deadline && (awaits_others || self.node.events().has_waiting()) {
+        let waits = now < deadline && (awaits_others || self.node.events().has_waiting());
+        if has_steps || waits {
             return;
         }
         if self.only_rumors

@@ -88,13 +88,13 @@ pub fn usable(addrs: &[SocketAddr], settings: &Settings, advertised: SocketAddr,
 /// If the system does not start the thread.
 pub fn keep_resolving(
     settings: &Settings,
-    first: (&Found, &[SocketAddr]),
+    (found, given): (&Found, &[SocketAddr]),
     orders: Orders,
     (seeds, advertising): (&Arc<Seeds>, &Arc<Advertising>),
     cx: &Context,
 ) -> Result<(), Failure> {
     let host = Agent { cx: cx.clone(), advertising: Arc::clone(advertising) };
-    Arc::clone(seeds).keep_resolving(orders, host, first, settings.limits.seeds as usize).map_err(no_thread)
+    Arc::clone(seeds).keep_resolving(orders, host, found, given, settings.limits.seeds as usize).map_err(no_thread)
 }
 
 /// The parts of the agent that the thread for the seeds uses.
