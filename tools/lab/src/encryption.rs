@@ -44,9 +44,12 @@ pub(crate) fn params(params: Params) -> Result<Params, Failure> {
     params.with_sealing(key.into()).map_err(Failure::because)
 }
 
-/// Writes the key into a folder for agents, if encryption is on. Returns the path of the file.
-pub(crate) fn key_file(folder: &Path) -> Result<Option<PathBuf>, Failure> {
-    key()?.map(|key| write(key, folder)).transpose()
+/// Returns the variable with which agents get the key, or run without one. The key is written into `folder`.
+pub(crate) fn setting(folder: &Path) -> Result<(&'static str, String), Failure> {
+    Ok(match key()? {
+        Some(key) => ("BRUIT_KEY_FILE", write(key, folder)?.display().to_string()),
+        None => ("BRUIT_UNSEALED", "true".to_owned()),
+    })
 }
 
 /// Writes a key into a folder, and returns the path of the file.

@@ -4,6 +4,8 @@
 //! ```text
 //! command/   one file per measurement, with its arguments, its steps and its report
 //! cluster/   clusters with numbered members: event loops in this process, or agent processes
+//! agent      one process of `bruit agent`; all measurements start their agents through it
+//! process    any child process, with the lines that it prints
 //! views      the table of how each member sees the others, built from the members' reports
 //! soak/      a long test with random requests and faults, which checks rumors, deaths and agreement
 //! burst/     clients that send and count a burst of messages
@@ -19,6 +21,7 @@
 //! it removes everything that it has created. It uses only loopback and its own network namespaces.
 #![forbid(unsafe_code)]
 
+mod agent;
 pub mod bare_sockets;
 pub mod burst;
 pub mod cluster;
@@ -32,6 +35,7 @@ pub mod guest;
 pub mod interrupt;
 pub mod machine;
 pub mod network;
+mod process;
 mod race;
 pub mod report;
 pub mod rumor_spread;

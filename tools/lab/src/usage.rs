@@ -1,4 +1,5 @@
 //! Measures the processor time of this process by `getrusage`, and of single threads by the scheduler's statistics.
+//! Also reads the memory of processes.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -91,6 +92,23 @@ impl Status {
         let rest = self.0.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':'));
         let number = rest.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
         number.ok_or_else(|| Failure::because(format_args!("the kernel does not report {key}")))
+    }
+}
+
+/// The memory of a process, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Memory {
+    /// The allocated memory, whether used or not: the data of the process and the stacks of its threads.
+    pub allocated: u64,
+    /// The memory that is resident. An agent allocates at its start all that it will ever need, and each page becomes
+    /// resident when it is first used.
+    pub resident: u64,
+}
+
+impl Memory {
+    pub(crate) fn of(pid: u32) -> Result<Self, Failure> {
+        let status = Status::of(pid)?;
+        Ok(Self { allocated: status.figure("VmData")? << 10, resident: status.figure("VmRSS")? << 10 })
     }
 }
 

@@ -8,8 +8,6 @@ use std::time::{Duration, Instant};
 
 use bruit::Class;
 use bruit_agent::protocol::compact::Frame;
-use bruit_lab::command::Command;
-use clap::Parser;
 use serde_json::{Value, json};
 
 use crate::support::{
@@ -270,19 +268,4 @@ fn lines_are_published_although_nobody_reads_their_ids() {
     publisher.stdin.take().expect("a pipe").write_all("x\n".repeat(2_000).as_bytes()).expect("it reads");
     assert_eq!(end_of(&mut publisher, PATIENCE), Some(0));
     until("all are counted", || a.ask(&["stat", "--json"]).json()["io"]["rumors_taken"] == 2_000);
-}
-
-#[test]
-fn the_lab_counts_both_framings() {
-    #[derive(Parser)]
-    struct Lab {
-        #[command(subcommand)]
-        command: Command,
-    }
-    let args = ["bruit-lab", "burst", "--nodes", "3", "--messages", "2000", "--runs", "1", "--bin"];
-    let lab = Lab::parse_from([&args[..], &[env!("CARGO_BIN_EXE_bruit")]].concat());
-    let report = lab.command.run().expect("the agents run").json();
-    for framing in ["json", "compact"] {
-        assert_eq!((&report[framing]["delivered"], &report["kept"]), (&json!(4_000), &json!(true)), "{report}");
-    }
 }

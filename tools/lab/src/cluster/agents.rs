@@ -3,29 +3,25 @@
 //! The log of an agent, which consists of JSON lines, shows how the agent sees the other members. One thread per agent
 //! reads its log and notes when each line arrived. The present state of an agent is requested over its control socket.
 
-use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::Command;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
 use bruit::Profile;
 use bruit::wire::State;
 use bruit_agent::terminal::failure::Failure;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use super::{Cluster, LABEL, member, name};
+use crate::agent::{AgentProcess, Launch};
 use crate::folder::Folder;
+use crate::process::Process;
 use crate::views::{ViewChange, ViewReport};
 use crate::{encryption, interrupt};
 
-/// How long an agent may take to start or to answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// A restarted agent gets the addresses of up to this many running agents, and joins the cluster through them.
 const SEEDS: usize = 3;
 
@@ -57,15 +53,6 @@ impl Location {
     pub fn loopback() -> Self {
         Self { bind: SocketAddr::from(([127, 0, 0, 1], 0)), namespace: None }
     }
-
-    /// Returns a command that runs a program in this network namespace.
-    pub(crate) fn command(&self, program: &Path) -> Command {
-        let Some(namespace) = &self.namespace else { return Command::new(program) };
-        // `ip netns exec` replaces itself by the program, so the program has the process id of this command.
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", namespace]).arg(program);
-        command
-    }
 }
 
 /// A cluster of agents. Dropping this value kills the agents and removes their files.
@@ -75,7 +62,7 @@ pub struct Agents {
     locations: Vec<Location>,
     /// The number in the name of the first agent.
     first_name: usize,
-    agents: Vec<Option<Agent>>,
+    agents: Vec<Option<AgentProcess>>,
     reports: Receiver<ViewReport>,
     report: Sender<ViewReport>,
     folder: Folder,
@@ -99,10 +86,7 @@ impl Agents {
     pub fn start_named(mut setup: Setup, locations: Vec<Location>, first_name: usize) -> Result<Self, Failure> {
         let folder = Folder::make("lab")?;
         if setup.settings.iter().all(|(variable, _)| *variable != "BRUIT_KEY_FILE") {
-            setup.settings.push(match encryption::key_file(folder.path())? {
-                Some(file) => ("BRUIT_KEY_FILE", file.display().to_string()),
-                None => ("BRUIT_UNSEALED", "true".to_owned()),
-            });
+            setup.settings.push(encryption::setting(folder.path())?);
         }
         let (report, reports) = channel();
         let agents = locations.iter().map(|_| None).collect();
@@ -123,7 +107,7 @@ impl Agents {
     /// # Errors
     /// If the agent does not run.
     pub fn pid(&self, member: usize) -> Result<u32, Failure> {
-        Ok(self.agent(member)?.child.id())
+        Ok(self.agent(member)?.pid())
     }
 
     /// Returns the address at which other members reach an agent.
@@ -147,8 +131,7 @@ impl Agents {
     /// # Errors
     /// If the agent does not run.
     pub fn signal(&self, member: usize, signal: Signal) -> Result<(), Failure> {
-        let pid = i32::try_from(self.pid(member)?).map_err(Failure::doing("a process id"))?;
-        kill(Pid::from_raw(pid), signal).map_err(Failure::doing(format_args!("{signal} to {}", name(member))))
+        self.agent(member)?.signal(signal)
     }
 
     /// Sends a request to an agent over its control socket and returns the answer.
@@ -156,7 +139,7 @@ impl Agents {
     /// # Errors
     /// If the agent does not answer or refuses the request.
     pub fn request(&self, member: usize, request: &str) -> Result<Value, Failure> {
-        self.agent(member)?.request(request).map_err(Failure::doing(format_args!("asking {} {request}", name(member))))
+        self.agent(member)?.document(request)
     }
 
     /// Runs a client command of `bruit` on an agent, and returns the JSON document that it prints. Calls `passed` a few
@@ -172,17 +155,11 @@ impl Agents {
         mut passed: impl FnMut(Duration),
     ) -> Result<Value, Failure> {
         let doing = || format!("bruit {}", args.join(" "));
-        let [stdout_path, stderr_path] = ["command.out", "command.err"].map(|name| self.folder.path().join(name));
-        let file = |path: &PathBuf| File::create(path).map_err(Failure::doing(path.display()));
-        let mut command = Command::new(&self.setup.binary);
-        command.args(args).arg("--control").arg(&self.agent(member)?.control);
-        command.stdin(Stdio::null()).stdout(file(&stdout_path)?).stderr(file(&stderr_path)?);
-        let child = command.spawn().map_err(Failure::doing(doing()))?;
-        // Dropping this value kills the process, however this function ends.
-        let mut running = Agent { child, control: PathBuf::new(), addr: String::new() };
+        let (print, printed) = channel();
+        let mut client = Process::spawn(&mut self.agent(member)?.client(args), move |_, line| _ = print.send(line))?;
         let began = Instant::now();
         let status = loop {
-            if let Some(status) = running.child.try_wait().map_err(Failure::doing(doing()))? {
+            if let Some(status) = client.status() {
                 break status;
             }
             if began.elapsed() > within {
@@ -190,121 +167,54 @@ impl Agents {
             }
             interrupt::sleep(Duration::from_millis(100), |_| passed(began.elapsed()))?;
         };
-        let read = |path: &PathBuf| fs::read_to_string(path).unwrap_or_default();
         if !status.success() {
-            return Err(Failure::because(format_args!("{}: {}", doing(), read(&stderr_path).trim())));
+            return Err(Failure::because(format_args!("{}: {}", doing(), client.errors())));
         }
-        serde_json::from_str(&read(&stdout_path)).map_err(Failure::doing(doing()))
+        serde_json::from_str(&printed.iter().flatten().collect::<String>()).map_err(Failure::doing(doing()))
     }
 
-    fn agent(&self, member: usize) -> Result<&Agent, Failure> {
+    fn agent(&self, member: usize) -> Result<&AgentProcess, Failure> {
         self.agents[member].as_ref().ok_or_else(|| Failure::because(format_args!("{} does not run", name(member))))
     }
 
-    fn spawn(&self, member: usize, seeds: &[String]) -> Result<Agent, Failure> {
-        let name = name(self.first_name + member);
-        let control = self.folder.path().join(format!("{name}.sock"));
-        let stderr_path = self.folder.path().join(format!("{name}.err"));
-        let mut command = self.command(member, seeds);
-        command.arg("--control").arg(&control).args(["--name", &name]);
-        let errors = File::create(&stderr_path).map_err(Failure::doing(stderr_path.display()))?;
-        let spawned = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors).spawn();
-        let mut child = spawned.map_err(Failure::doing(self.setup.binary.display()))?;
-        let out = child.stdout.take();
-        // Create this value before anything can fail. Dropping it on an error then kills the process.
-        let mut agent = Agent { child, control, addr: String::new() };
-        let out = out.ok_or_else(|| Failure::because("an agent has no standard output"))?;
-        let (first, started) = channel();
-        let report = self.report.clone();
-        let work = move || read(member, out, &first, &report);
-        std::thread::Builder::new().name(name.clone()).spawn(work).map_err(Failure::doing("starting a thread"))?;
-        let errors = || fs::read_to_string(&stderr_path).unwrap_or_default();
-        agent.addr = started
-            .recv_timeout(ANSWER_WITHIN)
-            .map_err(|_| Failure::because(format_args!("{name} has not started: {}", errors().trim())))?;
-        Ok(agent)
-    }
-
-    fn command(&self, member: usize, seeds: &[String]) -> Command {
-        let Setup { binary, profile, kernel_evidence, settings } = &self.setup;
-        let location = &self.locations[member];
-        let mut command = location.command(binary);
-        for (variable, _) in std::env::vars_os() {
-            if variable.to_string_lossy().starts_with("BRUIT_") {
-                command.env_remove(variable);
-            }
-        }
-        command.env("BRUIT_PROTOCOL_KERNEL_EVIDENCE", kernel_evidence.to_string());
-        command.envs(settings.iter().map(|(variable, value)| (variable, value)));
-        command.args(["agent", "--in-memory", "--log-format", "json", "--cluster", LABEL, "--profile", profile.name()]);
-        command.args(["--bind", &location.bind.to_string()]);
-        for seed in seeds {
-            command.args(["--join", seed]);
-        }
-        command
-    }
-}
-
-/// A running agent. Dropping this value kills the agent.
-#[derive(Debug)]
-struct Agent {
-    child: Child,
-    control: PathBuf,
-    /// The address at which other members reach the agent.
-    addr: String,
-}
-
-impl Agent {
-    fn request(&self, request: &str) -> Result<Value, std::io::Error> {
-        let mut stream = UnixStream::connect(&self.control)?;
-        stream.set_read_timeout(Some(ANSWER_WITHIN))?;
-        stream.set_write_timeout(Some(ANSWER_WITHIN))?;
-        stream.write_all(format!("{{\"cmd\":\"{request}\"}}\n").as_bytes())?;
-        let mut line = String::new();
-        BufReader::new(stream).read_line(&mut line)?;
-        let answer: Value = serde_json::from_str(&line)?;
-        answer.get("error").map_or(Ok(()), |why| Err(std::io::Error::other(why.to_string())))?;
-        Ok(answer)
-    }
-
-    fn kill(&mut self) -> std::io::Result<()> {
-        self.child.kill()?;
-        self.child.wait().map(drop)
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // This fails only if the process has already ended.
-        let _ = self.kill();
-    }
-}
-
-/// Reads an agent's log until the agent ends. Sends the agent's address to `first` when the agent has started. Sends
-/// each change in the agent's view of the members to `report`.
-fn read(by: usize, out: ChildStdout, first: &Sender<String>, report: &Sender<ViewReport>) {
-    for line in BufReader::new(out).lines() {
-        let (at, Ok(line)) = (Instant::now(), line) else { return };
-        let Ok(doc) = serde_json::from_str::<Value>(&line) else { continue };
-        let of = || doc["name"].as_str().and_then(member);
-        let is = |state| of().map(|of| ViewChange::State(of, state));
-        let change = match doc["event"].as_str() {
-            Some("started") => {
-                // Ignore an error: the thread that waits for the start may have given up.
-                let _ = first.send(doc["addr"].as_str().unwrap_or_default().to_owned());
-                None
-            }
-            Some("up" | "refuted") => is(Some(State::Alive)),
-            Some("suspected") => is(Some(State::Suspect)),
-            Some("failed") => is(Some(State::Dead)),
-            Some("left") => is(Some(State::Left)),
-            Some("forgotten") => is(None),
-            Some("resync" | "log_lost") => Some(ViewChange::ReportsLost),
-            Some(_) | None => None,
+    fn spawn(&self, member: usize, seeds: &[String]) -> Result<AgentProcess, Failure> {
+        let launch = Launch {
+            binary: &self.setup.binary,
+            namespace: self.locations[member].namespace.as_deref(),
+            name: &name(self.first_name + member),
+            folder: self.folder.path(),
         };
-        // Ignore an error: it means that the measurement is over, and the agent is about to be killed.
-        let _ = change.map(|change| report.send(ViewReport { at, by, change }));
+        let report = self.report.clone();
+        let on_log = move |at, event: Option<Value>| {
+            if let Some(change) = event.as_ref().and_then(view_change) {
+                // Ignore an error: it means that the measurement is over, and the agent is about to be killed.
+                let _ = report.send(ViewReport { at, by: member, change });
+            }
+        };
+        AgentProcess::start(&launch, |command| self.configure(command, member, seeds), on_log)
     }
+
+    fn configure<'a>(&self, command: &'a mut Command, member: usize, seeds: &[String]) -> &'a mut Command {
+        let Setup { profile, kernel_evidence, settings, .. } = &self.setup;
+        command.env("BRUIT_PROTOCOL_KERNEL_EVIDENCE", kernel_evidence.to_string()).envs(settings.iter().cloned());
+        command.args(["--in-memory", "--cluster", LABEL, "--profile", profile.name()]);
+        command.args(["--bind", &self.locations[member].bind.to_string()]);
+        command.args(seeds.iter().flat_map(|seed| ["--join", seed]))
+    }
+}
+
+/// Returns how an event of an agent's log changes its view of the members.
+fn view_change(event: &Value) -> Option<ViewChange> {
+    let state = match event["event"].as_str()? {
+        "up" | "refuted" => Some(State::Alive),
+        "suspected" => Some(State::Suspect),
+        "failed" => Some(State::Dead),
+        "left" => Some(State::Left),
+        "forgotten" => None,
+        "resync" | "log_lost" => return Some(ViewChange::ReportsLost),
+        _ => return None,
+    };
+    Some(ViewChange::State(member(event["name"].as_str()?)?, state))
 }
 
 fn state(name: &str) -> Option<State> {
@@ -333,10 +243,9 @@ impl Cluster for Agents {
     }
 
     fn crash(&mut self, member: usize) -> Result<(), Failure> {
-        let mut agent = self.agents[member]
-            .take()
-            .ok_or_else(|| Failure::because(format_args!("{} does not run", name(member))))?;
-        agent.kill().map_err(Failure::doing(format_args!("killing {}", name(member))))
+        self.agent(member)?;
+        self.agents[member] = None;
+        Ok(())
     }
 
     fn restart(&mut self, member: usize) -> Result<(), Failure> {

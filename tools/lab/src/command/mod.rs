@@ -1,6 +1,5 @@
 //! The measurements of `bruit-lab`, such as the time until all members know of a crash. Each has its own file here.
 
-mod burst;
 mod hosts;
 mod kill;
 mod newcomer;
@@ -8,6 +7,7 @@ mod one_by_one;
 mod quiet;
 mod race;
 mod receive;
+mod restart;
 mod rumor;
 pub mod scrape;
 mod soak;
@@ -46,8 +46,6 @@ pub enum Command {
     Hosts(hosts::Args),
     /// Publish rumors in one process: time until all members have each, by eager push and by gossip rounds alone
     Rumor(rumor::Args),
-    /// Publish bursts through encrypted agents, with a client at each: the share that arrives, and deliveries a second
-    Burst(burst::Args),
     /// Run bruit beside Serf, NATS, Zenoh, foca and chitchat, and write the tables that compare them
     Race(race::Args),
     /// Send one node many rumors: the processor time that it takes to receive them, with one event loop and with
@@ -55,6 +53,8 @@ pub enum Command {
     Receive(receive::Args),
     /// Let a node without any state join a cluster with many keys: time until it holds all of them, and bytes
     Newcomer(newcomer::Args),
+    /// Restart an agent in a cluster with many keys, with and without a data folder: time until it is ready, and memory
+    Restart(restart::Args),
     /// Run agents under random use and random faults for a long time, and check rumors, deaths, agreement and memory
     Soak(soak::Args),
     /// Fetch the metrics of an agent in a large cluster: time for each scrape, and allocations of its event loop
@@ -83,10 +83,10 @@ impl Command {
             Self::Suspect(args) => suspect::run(&args),
             Self::Hosts(args) => hosts::run(&args),
             Self::Rumor(args) => rumor::run(&args),
-            Self::Burst(args) => burst::run(&args),
             Self::Race(args) => race::run(&args),
             Self::Receive(args) => receive::run(&args),
             Self::Newcomer(args) => newcomer::run(&args),
+            Self::Restart(args) => restart::run(&args),
             Self::Soak(args) => soak::run(&args),
             Self::Scrape(args) => scrape::run(&args),
             Self::Strangers(args) => strangers::run(&args),

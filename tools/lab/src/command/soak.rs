@@ -12,10 +12,12 @@ use clap::builder::RangedU64ValueParser;
 use serde_json::{Value, json};
 
 use crate::cluster::binary;
+use crate::figures::Spread;
 use crate::machine::Machine;
 use crate::report::Report;
 use crate::soak::features::{self, Feature, Features, Layout};
-use crate::soak::{Memory, Outcome, Plan, run as soak};
+use crate::soak::{Outcome, Plan, run as soak};
+use crate::usage::Memory;
 
 /// The shortest run, in seconds, in which the memory of the first agent is judged. In a shorter run, the tables of the
 /// agent are still filling.
@@ -251,11 +253,8 @@ impl Findings<'_> {
 /// Returns two medians of a figure: one over the samples from the middle tenth of the run, and one over those from the
 /// last tenth.
 fn halves(samples: &[Memory], figure: fn(&Memory) -> u64) -> (u64, u64) {
-    let median = |part: &[Memory]| {
-        let mut part: Vec<u64> = part.iter().map(figure).collect();
-        part.sort_unstable();
-        part.get(part.len() / 2).copied().unwrap_or_default()
-    };
+    let median =
+        |part: &[Memory]| Spread::of(part.iter().map(|it| figure(it) as f64)).map_or(0, |all| all.median as u64);
     let n = samples.len();
     (median(&samples[n * 9 / 20..n * 11 / 20]), median(&samples[n * 9 / 10..]))
 }

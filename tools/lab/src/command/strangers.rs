@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -26,7 +25,9 @@ use crate::folder::Folder;
 use crate::guest::Guest;
 use crate::interrupt;
 use crate::machine::Machine;
+use crate::process::{command, output};
 use crate::report::Report;
+use crate::usage::Status;
 use crate::views::ViewErrors;
 use crate::watch::Watch;
 
@@ -140,16 +141,12 @@ struct Reading {
 impl Reading {
     fn of(agents: &Agents, member: usize) -> Result<Self, Failure> {
         let (info, stat) = (agents.request(member, "info")?, agents.request(member, "stat")?);
-        let status = fs::read_to_string(format!("/proc/{}/status", agents.pid(member)?));
-        let status = status.map_err(Failure::doing("reading the agent's memory"))?;
-        let resident =
-            status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next()?.parse().ok());
         let count = |value: &Value| value.as_u64().unwrap_or_default();
         let seals = stat["counters"].as_object().into_iter().flatten().filter(|(name, _)| name.starts_with("seal_"));
         let drops = stat["drops"].as_object().into_iter().flatten().chain(seals);
         Ok(Self {
             fingerprints: info["fingerprints"].clone(),
-            resident_kib: resident.unwrap_or_default(),
+            resident_kib: Status::of(agents.pid(member)?)?.figure("VmRSS")?,
             allocations: count(&info["allocations_after_start"]),
             cpu: Duration::from_micros(count(&stat["cpu_us"])),
             received: count(&stat["io"]["received"]),
@@ -213,11 +210,7 @@ fn measure(args: &Args) -> Result<Measured, Failure> {
 
 /// Makes a file with a new key, and returns its path and the key. `options` are those of `bruit keygen`.
 pub(super) fn make_key(binary: &Path, file: &Path, options: &[&str]) -> Result<(String, Keyring), Failure> {
-    let made = Command::new(binary).arg("keygen").arg(file).args(options).output();
-    let made = made.map_err(Failure::doing("making a key"))?;
-    if !made.status.success() {
-        return Err(Failure::because(format_args!("making a key: {}", String::from_utf8_lossy(&made.stderr).trim())));
-    }
+    output(command(None, binary).arg("keygen").arg(file).args(options)).map_err(Failure::doing("making a key"))?;
     let text = fs::read_to_string(file).map_err(Failure::doing(file.display()))?;
     let key: Key = text.lines().last().unwrap_or_default().parse().map_err(Failure::doing(file.display()))?;
     Ok((file.display().to_string(), Keyring::new([key]).map_err(Failure::doing(file.display()))?))

@@ -2,7 +2,6 @@
 //! time from SIGSTOP until all others suspect an agent.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -20,6 +19,7 @@ use crate::figures::{Spread, rounded};
 use crate::folder::Folder;
 use crate::machine::Machine;
 use crate::report::Report;
+use crate::usage;
 use crate::views::{ViewChange, ViewReport};
 use crate::watch::Watch;
 
@@ -81,7 +81,7 @@ pub(super) fn run(args: &Args) -> Result<Report, Failure> {
 
 fn watch_quiet(watch: &mut Watch<Agents>, args: &Args) -> Result<Quiet, Failure> {
     let pids = (0..args.nodes).map(|member| watch.cluster.pid(member)).collect::<Result<Vec<_>, _>>()?;
-    let (began, before) = (Instant::now(), pids.iter().map(|pid| processor_time(*pid)).collect::<Vec<_>>());
+    let (began, before) = (Instant::now(), pids.iter().map(|pid| usage::of_process(*pid)).collect::<Vec<_>>());
     let (mut is_suspected, mut suspicions) = (vec![false; args.nodes], 0);
     watch.during(Duration::from_secs(args.seconds), |views, report| {
         if let ViewChange::State(of, _) = report.change {
@@ -90,19 +90,11 @@ fn watch_quiet(watch: &mut Watch<Agents>, args: &Args) -> Result<Quiet, Failure>
             is_suspected[of] = by_any;
         }
     })?;
-    let percent = |(pid, before): (&u32, Option<Duration>)| {
-        Some(processor_time(*pid)?.saturating_sub(before?).div_duration_f64(began.elapsed()) * 100.0)
+    let percent = |(pid, before): (&u32, Duration)| {
+        let used = usage::of_process(*pid).saturating_sub(before);
+        (!before.is_zero()).then(|| used.div_duration_f64(began.elapsed()) * 100.0)
     };
     Ok(Quiet { core_percent: Spread::of(pids.iter().zip(before).filter_map(percent)), suspicions })
-}
-
-/// Returns for how long the threads of a process have run.
-fn processor_time(pid: u32) -> Option<Duration> {
-    let ran = |task: std::io::Result<fs::DirEntry>| {
-        let text = fs::read_to_string(task.ok()?.path().join("schedstat")).ok()?;
-        text.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
-    };
-    fs::read_dir(format!("/proc/{pid}/task")).ok()?.map(ran).sum()
 }
 
 /// Stops an agent and continues it. Returns the milliseconds until all `others` suspect it, and until all take it back.

@@ -7,7 +7,7 @@ use bruit_agent::terminal::failure::Failure;
 use serde_json::Value;
 
 use super::Race;
-use super::systems::{PATIENCE, Process, Program, System};
+use super::systems::{PATIENCE, Peer, Program, System};
 use super::table::{Table, Unit, number};
 
 const PING: &str = "a ping in, its ack out";
@@ -65,8 +65,8 @@ pub(crate) fn run(race: &Race, program: &Program) -> Result<Vec<Table>, Failure>
     let repetitions = (race.seconds + 1).to_string();
     let document = |nth| {
         race.pause(Duration::from_millis(100), format_args!("libraries, run {nth} of {}", race.runs))?;
-        let process = Process::spawn(Command::new(&program.path).args(["--json", "--repetitions", &repetitions]))?;
-        process.find(PATIENCE * 5, |line| serde_json::from_str(line).ok())
+        let peer = Peer::spawn(Command::new(&program.path).args(["--json", "--repetitions", &repetitions]))?;
+        peer.find(PATIENCE * 5, |line| serde_json::from_str(line).ok())
     };
     let documents = (1..=race.runs).map(document).collect::<Result<Vec<Value>, _>>()?;
     let note = format!("{}, with {}.", race.medians(), program.version);

@@ -11,8 +11,9 @@ use bruit_agent::terminal::failure::Failure;
 use serde_json::{Value, json};
 
 use super::fleet::{FIRST, Fleet, SEEDS, Stop};
-use super::process::{Launch, Process};
+use super::launch;
 use super::record::Record;
+use crate::agent::Launch;
 
 const VISITORS: &str = "churn/visitors";
 const JOBS: &str = "churn/jobs";
@@ -151,8 +152,8 @@ impl Churn {
         let (binary, folder) = (fleet.plan.binary.clone(), fleet.folder.path().to_owned());
         let job = move || {
             let (reports, _unread) = channel();
-            let launch = Launch { binary: &binary, namespace: None, name: &name, folder: &folder, config: &config };
-            let mut process = Process::start(&launch, 0, &reports)?;
+            let launch = Launch { binary: &binary, namespace: None, name: &name, folder: &folder };
+            let mut process = launch::start(&launch, &config, 0, &reports)?;
             let answer = process.ask(&json!({ "cmd": "set", "key": JOBS, "add": 1 }))?;
             if !is_doomed {
                 process.begin_to_leave()?;

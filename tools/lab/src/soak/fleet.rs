@@ -14,10 +14,12 @@ use serde_json::{Value, json};
 
 use super::Plan;
 use super::features::Feature;
-use super::process::{Launch, Process, Report, command, output};
+use super::launch::{self, Report};
 use super::record::Record;
+use crate::agent::{AgentProcess, Launch};
 use crate::folder::Folder;
 use crate::network::Network;
+use crate::process::{command, output};
 
 /// A starting agent gets the addresses of up to this many running agents, and joins the cluster through them.
 pub const SEEDS: usize = 3;
@@ -33,9 +35,9 @@ pub const FIRST: usize = 0;
 /// The present state of an agent. `until` is the time at which it runs again.
 #[derive(Debug)]
 enum State {
-    Running(Process),
-    Paused { process: Process, until: Duration },
-    Ending { process: Process, until: Duration },
+    Running(AgentProcess),
+    Paused { process: AgentProcess, until: Duration },
+    Ending { process: AgentProcess, until: Duration },
     Down { until: Duration },
 }
 
@@ -138,7 +140,7 @@ impl<'a> Fleet<'a> {
         self.agents.insert(seat, agent);
         let file = self.file(seat, "key");
         let made = if seat == FIRST {
-            output(command(&self.plan.binary).arg("keygen").arg(&file)).map(drop)
+            output(command(None, &self.plan.binary).arg("keygen").arg(&file)).map(drop)
         } else {
             fs::copy(self.file(FIRST, "key"), &file).map(drop).map_err(|error| error.to_string())
         };
@@ -220,14 +222,14 @@ impl<'a> Fleet<'a> {
         }
         self.configure(seat)?;
         let agent = &self.agents[&seat];
+        let namespace = self.network.as_ref().map(|network| network.namespace(0));
         let launch = Launch {
             binary: &self.plan.binary,
-            namespace: self.network.as_ref().map(|network| network.namespace(0)),
+            namespace: namespace.as_deref(),
             name: &agent.name,
             folder: self.folder.path(),
-            config: &self.file(seat, "toml"),
         };
-        let process = Process::start(&launch, instance, &self.reports)?;
+        let process = launch::start(&launch, &self.file(seat, "toml"), instance, &self.reports)?;
         record.note(format_args!("{} starts as instance {instance}, with seeds {:?}", agent.name, agent.seeds));
         self.instances.insert(process.boot_id.clone(), instance);
         let agent = self.agent(seat);
@@ -247,7 +249,7 @@ impl<'a> Fleet<'a> {
     }
 
     /// Returns the process of the agent at a seat, if it is running.
-    pub fn process(&mut self, seat: usize) -> Option<&mut Process> {
+    pub fn process(&mut self, seat: usize) -> Option<&mut AgentProcess> {
         match &mut self.agents.get_mut(&seat)?.state {
             State::Running(process) => Some(process),
             State::Paused { .. } | State::Ending { .. } | State::Down { .. } => None,
@@ -269,9 +271,7 @@ impl<'a> Fleet<'a> {
     /// # Errors
     /// The message of the command, if it fails.
     pub fn client(&mut self, seat: usize, args: &[&str]) -> Result<String, String> {
-        let mut client = command(&self.plan.binary);
-        let process = self.process(seat).ok_or("the agent is not running")?;
-        output(client.args(args).arg("--control").arg(&process.control))
+        output(&mut self.process(seat).ok_or("the agent is not running")?.client(args))
     }
 
     /// Stops a running agent until the time `until`. A crash also hits an agent that is not running.

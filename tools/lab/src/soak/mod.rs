@@ -18,9 +18,9 @@ mod faults;
 pub mod features;
 mod fences;
 mod fleet;
+mod launch;
 pub mod ledger;
 pub mod presence;
-mod process;
 mod record;
 mod requests;
 
@@ -43,9 +43,10 @@ use faults::Schedule;
 use features::{Feature, Features};
 use fences::{Fences, Promise};
 use fleet::{FIRST, Fleet, SHORT_RUMOR_RETENTION};
+use launch::Report;
 use ledger::Verdict;
-pub use process::Memory;
-use process::Report;
+
+use crate::usage::Memory;
 use record::Record;
 use requests::{COUNTER, KEPT, Requests, boot};
 

@@ -1,4 +1,4 @@
-//! Runs the measurements that need neither root nor an agent, each with a small cluster. The tests check exit codes,
+//! Runs the measurements that do not need root, each with a small cluster. The tests check exit codes,
 //! documents and counts, but no times.
 
 use std::process::Command;
@@ -86,6 +86,15 @@ fn an_age_that_nobody_reaches_is_explained() {
         let said = String::from_utf8_lossy(&run(wrong).stderr).into_owned();
         assert!(said.contains("a number of milliseconds from 0.001 to 500 is expected"), "{wrong}: {said}");
     }
+}
+
+#[test]
+fn restarted_agents_hold_all_keys() {
+    if !std::path::Path::new(env!("CARGO_BIN_EXE_bruit-lab")).with_file_name("bruit").is_file() {
+        return crate::not_run::not_run("the command `bruit` is not built; `cargo test --workspace` builds it");
+    }
+    let document = lab(&["restart", "--keys", "1000", "--runs", "1"]);
+    assert!(["with_folder", "without_folder"].iter().all(|key| document[key]["ready_ms"]["count"] == 1), "{document}");
 }
 
 #[test]

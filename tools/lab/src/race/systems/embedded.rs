@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bruit_agent::terminal::failure::Failure;
 
-use super::process::Process;
+use super::peer::Peer;
 use super::{Carrier, Hosts, PATIENCE, System};
 use crate::burst::{Burst, Heard, Outcome};
 use crate::folder::Folder;
@@ -15,8 +15,8 @@ use crate::{encryption, interrupt, network};
 
 /// A publisher and its subscribers.
 pub(super) struct Embedded {
-    publisher: Process,
-    subscribers: Vec<Process>,
+    publisher: Peer,
+    subscribers: Vec<Peer>,
     _secrets: Option<Folder>,
 }
 
@@ -29,7 +29,7 @@ impl Embedded {
         let start = |host: usize| {
             let mut command = hosts.command(host, program);
             command.args([addrs[host], addrs[0]].map(|addr| addr.to_string()));
-            Process::spawn(command.args(secrets.iter().map(Folder::path)))
+            Peer::spawn(command.args(secrets.iter().map(Folder::path)))
         };
         let publisher = start(0)?;
         publisher.wait_for("started")?;
@@ -74,7 +74,7 @@ impl Carrier for Embedded {
         let began_ns = self.publisher.find(within, |line| line.parse().ok())?;
         self.subscribers.iter().try_for_each(|subscriber| subscriber.wait_for("over"))?;
         let counts =
-            |subscriber: &Process| subscriber.tell("counts").and_then(|()| subscriber.find(PATIENCE, Heard::parse));
+            |subscriber: &Peer| subscriber.tell("counts").and_then(|()| subscriber.find(PATIENCE, Heard::parse));
         Ok(Outcome::of(burst, began_ns, &self.subscribers.iter().map(counts).collect::<Result<Vec<_>, _>>()?))
     }
 }

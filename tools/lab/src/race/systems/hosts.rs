@@ -9,6 +9,7 @@ use bruit_agent::terminal::failure::Failure;
 use super::PATIENCE;
 use crate::cluster::agents::Location;
 use crate::network::{self, Network};
+use crate::process;
 
 /// The hosts of one cluster.
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +44,7 @@ impl Hosts<'_> {
 
     /// Returns a command that runs a program on a host.
     pub(super) fn command(&self, host: usize, program: &Path) -> Command {
-        self.location(host).command(program)
+        process::command(self.location(host).namespace.as_deref(), program)
     }
 
     /// Connects a client to a server on its own host. This traffic passes only loopback, and is never lost.

@@ -4,7 +4,7 @@ mod agents;
 mod embedded;
 mod hosts;
 mod nats;
-mod process;
+mod peer;
 mod serf;
 
 use std::io;
@@ -15,7 +15,7 @@ pub(crate) use agents::{Bruit, Options};
 use bruit_agent::terminal::failure::Failure;
 use embedded::Embedded;
 pub(crate) use hosts::Hosts;
-pub(crate) use process::Process;
+pub(crate) use peer::Peer;
 pub(crate) use serf::Serf;
 
 use super::SIZE;

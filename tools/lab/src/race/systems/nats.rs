@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use bruit_agent::terminal::failure::Failure;
 
-use super::process::Process;
+use super::peer::Peer;
 use super::{Carrier, Hosts, PATIENCE};
 use crate::burst::{Burst, Dialect, Item, Outcome, READ_WITHIN, append};
 use crate::interrupt;
@@ -16,7 +16,7 @@ use crate::interrupt;
 pub(super) struct Nats<'a> {
     hosts: Hosts<'a>,
     /// Each server with the address for its clients.
-    servers: Vec<(Process, SocketAddr)>,
+    servers: Vec<(Peer, SocketAddr)>,
     subjects: usize,
 }
 
@@ -29,7 +29,7 @@ impl<'a> Nats<'a> {
             let mut command = hosts.command(host, program);
             command.args([format!("--addr={}", clients.ip()), format!("--port={}", clients.port())]);
             command.args(["--log=/dev/stdout", "--cluster_name=race", &format!("--cluster=nats://{cluster}")]);
-            let server = Process::start(command.args(&routes), "Listening for route connections")?;
+            let server = Peer::start(command.args(&routes), "Listening for route connections")?;
             servers.push((server, clients));
             routes.get_or_insert(format!("--routes=nats://{cluster}"));
         }

@@ -10,7 +10,7 @@ use bruit_agent::terminal::failure::Failure;
 use rmpv::decode::{read_value, read_value_ref};
 use rmpv::{Value, ValueRef};
 
-use super::process::Process;
+use super::peer::Peer;
 use super::{ANSWER_WITHIN, Carrier, Hosts, Members};
 use crate::burst::{Burst, Dialect, Item, Outcome, READ_WITHIN};
 use crate::views::{ViewChange, ViewReport};
@@ -23,7 +23,7 @@ const EVENTS: [(&str, State); 2] = [("EventMemberJoin: ", State::Alive), ("Event
 pub(crate) struct Serf<'a> {
     hosts: Hosts<'a>,
     /// Each agent with the address for its clients.
-    agents: Vec<(Process, SocketAddr)>,
+    agents: Vec<(Peer, SocketAddr)>,
     topics: usize,
 }
 
@@ -38,7 +38,7 @@ impl<'a> Serf<'a> {
             let mut command = hosts.command(host, program);
             command.args(["agent", &key, &format!("-node={}", cluster::name(host))]).args(&join);
             command.args([format!("-bind={bind}"), format!("-advertise={bind}"), format!("-rpc-addr={rpc}")]);
-            agents.push((Process::start(&mut command, "Serf agent running!")?, rpc));
+            agents.push((Peer::start(&mut command, "Serf agent running!")?, rpc));
             join.get_or_insert(format!("-join={bind}"));
         }
         Ok(Self { hosts, agents, topics: 0 })
@@ -78,13 +78,13 @@ impl Carrier for Serf<'_> {
 
 impl Members for Serf<'_> {
     fn pid(&self, member: usize) -> Result<u32, Failure> {
-        Ok(self.agents[member].0.pid())
+        Ok(self.agents[member].0.process.pid())
     }
 
     fn take_reports(&mut self, reports: &mut Vec<ViewReport>) {
-        for (by, (process, _)) in self.agents.iter().enumerate() {
+        for (by, (peer, _)) in self.agents.iter().enumerate() {
             let report = |(at, line): (Instant, String)| Some(ViewReport { at, by, change: change(&line)? });
-            reports.extend(process.lines.try_iter().filter_map(report));
+            reports.extend(peer.lines.try_iter().filter_map(report));
         }
     }
 

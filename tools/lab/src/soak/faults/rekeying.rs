@@ -8,8 +8,8 @@ use bruit_agent::terminal::failure::Failure;
 use serde_json::json;
 
 use super::super::fleet::{FIRST, Fleet};
-use super::super::process::{command, output};
 use super::{Fault, Scene};
+use crate::process::{command, output};
 
 #[derive(Debug)]
 struct Rekeying {
@@ -43,7 +43,7 @@ pub fn begin(scene: &mut Scene<'_, '_>) -> Result<Option<Box<dyn Fault>>, Failur
     let file = scene.fleet.folder.path().join("new.key");
     // The file exists only if there was an earlier key.
     let _ = fs::remove_file(&file);
-    let mut keygen = command(&scene.fleet.plan.binary);
+    let mut keygen = command(None, &scene.fleet.plan.binary);
     keygen.args(["keygen", "--cipher", cipher, "--beside"]).arg(scene.fleet.file(FIRST, "key")).arg(&file);
     output(&mut keygen).map_err(Failure::doing("making a key"))?;
     if let Err(message) = scene.fleet.client(FIRST, &["keyring", "install", &file.to_string_lossy()]) {
