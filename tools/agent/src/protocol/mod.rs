@@ -23,7 +23,6 @@ pub mod hex;
 pub mod keyring;
 pub mod listing;
 pub mod load;
-#[doc(hidden)]
 pub mod measuring;
 pub(crate) mod names;
 pub(crate) mod notice;

@@ -84,7 +84,7 @@ pub enum Request {
     /// connection.
     Subscribe(Subscribe),
     /// Publish rumors at a given rate for a load test. The agent reports its progress as
-    /// [`Published`](crate::protocol::load::Published), one per line, until it has finished.
+    /// [`Published`](crate::protocol::measuring::Published), one per line, until it has finished.
     Load(Publishing),
     /// Lead a load test of the cluster. The agent sends [`Heard`](crate::protocol::load::Heard), one per line.
     LoadStep(Step),

@@ -9,14 +9,15 @@
 //! | `log` | the log |
 //! | `clients` | slots, queues and memory of connected clients |
 //! | `context` | the node, the log and the subscribers of events, as one argument |
+//! | `queries` | asking other agents, and collecting their replies |
 //! | `network` | this host's addresses, and the seeds |
 //! | `inbox` | messages to the main thread |
 //! | `membership` | departures, partitions, the majority, tags |
 //! | `state` | requests about replicated keys |
 //! | `encryption` | the rotation of encryption keys |
-//! | `load`, `examine` | this agent's part in `bruit load --cluster` and `bruit doctor` |
+//! | `load`, `examine` | this agent's part in `bruit load` and `bruit doctor` |
 //! | `links` | the test of who hears whom, for the page |
-//! | `responder` | the thread that takes the questions of these three, and reports departures |
+//! | `responder` | the thread that takes the queries of these three, and reports departures |
 //! | `page` | the details of members and the keys, for the page |
 //! | `shared` | all of the above in one struct |
 //! | `monitor` | status, metrics and health |
@@ -40,6 +41,7 @@ mod membership;
 mod monitor;
 mod network;
 mod page;
+mod queries;
 mod responder;
 pub mod server;
 mod shared;

@@ -1,4 +1,4 @@
-//! The thread that takes the questions of `bruit doctor`, of pages, of joining agents and of load tests, and that reports
+//! The thread that takes the queries of `bruit doctor`, of pages, of joining agents and of load tests, and that reports
 //! announced departures. It uses none of the node's queues and watches, so it can serve the node of a program too.
 
 use std::io;
@@ -11,11 +11,11 @@ use bruit::QuestionError;
 use bruit::internals::net::DEPARTURE_KEY;
 use bruit::net::{Asked, Handle, Questions};
 
-use crate::protocol::load::QUESTION_TOPIC;
-use crate::running::membership::{departures, failures};
+use crate::running::membership::departures;
+use crate::running::queries::{Query, Received};
 use crate::running::shared::Shared;
 use crate::running::threads::thread;
-use crate::running::{examine, links, load};
+use crate::running::{examine, load};
 
 /// Ends the thread when it is dropped.
 #[derive(Debug)]
@@ -48,36 +48,26 @@ impl Wake for Doorbell {
 
 /// Starts to answer. The node of a program takes no part in load tests.
 pub fn start(shared: &Shared) -> io::Result<Responder> {
-    let Shared { cx: node, examiner, links, failures, .. } = shared;
-    let loads = (!node.is_attached()).then_some(&shared.loads);
-    let (examiner, (sender, reasons)) = (Arc::clone(examiner), sync_channel(1));
-    let handle = &examiner.handle;
-    let mut doctor = answer(handle, examine::TOPIC)?;
-    let (links, mut of_pages) = (Arc::clone(links), answer(handle, links::TOPIC)?);
-    let (failures, mut of_joiners) = (Arc::clone(failures), answer(handle, failures::TOPIC)?);
-    let of_load = |loads| io::Result::Ok((Arc::clone(loads), answer(handle, QUESTION_TOPIC)?));
-    let mut load = loads.map(of_load).transpose()?;
-    let (node, mut announcements) = (node.clone(), handle.follow(DEPARTURE_KEY));
+    let mut topics = Topics { handle: &shared.cx.handle, answered: Vec::new() };
+    topics.answer(&shared.examiner, |examiner, query| examine::on_query(examiner, query))?;
+    topics.answer(&shared.links, |links, query| links.on_query(query))?;
+    topics.answer(&shared.failures, |failures, query| failures.on_query(query))?;
+    if !shared.cx.is_attached() {
+        topics.answer(&shared.loads, load::on_query)?;
+    }
+    let (node, mut answered) = (shared.cx.clone(), topics.answered);
+    let (mut announcements, (sender, reasons)) = (node.handle.follow(DEPARTURE_KEY), sync_channel(1));
     let waker = Waker::from(Arc::new(Doorbell(sender.clone())));
     let work = move || {
         let mut cx = Context::from_waker(&waker);
         loop {
-            while let Some(asked) = next(&mut doctor, &mut cx) {
-                examine::on_question(&examiner, asked);
-            }
-            while let Some(asked) = next(&mut of_pages, &mut cx) {
-                links.on_question(asked);
-            }
-            while let Some(asked) = next(&mut of_joiners, &mut cx) {
-                failures.on_question(asked);
+            for (questions, handler) in &mut answered {
+                while let Poll::Ready(Some(asked)) = questions.poll_next(&mut cx) {
+                    handler(asked);
+                }
             }
             while let Poll::Ready(Some(change)) = announcements.poll_next(&mut cx) {
                 departures::report(&node, &change);
-            }
-            if let Some((loads, questions)) = &mut load {
-                while let Some(asked) = next(questions, &mut cx) {
-                    load::on_question(loads, asked);
-                }
             }
             if announcements.has_ended() || reasons.recv() != Ok(Reason::Work) {
                 return;
@@ -87,19 +77,36 @@ pub fn start(shared: &Shared) -> io::Result<Responder> {
     Ok(Responder(sender, Some(thread("responder", work)?)))
 }
 
-/// Makes the node answer a topic, unless its program has turned questions off.
-/// On an overloaded host, its event loop may need several attempts.
-fn answer(handle: &Handle, topic: &str) -> io::Result<Option<Questions>> {
-    loop {
-        match handle.answer(topic) {
-            Err(QuestionError::Stalled) => {}
-            Err(QuestionError::Disabled) => return Ok(None),
-            result => return result.map(Some).map_err(io::Error::other),
-        }
-    }
+/// The topics that the thread answers.
+struct Topics<'a> {
+    handle: &'a Handle,
+    answered: Vec<(Questions, Handler)>,
 }
 
-/// Returns the next question if one waits.
-fn next(questions: &mut Option<Questions>, cx: &mut Context<'_>) -> Option<Asked> {
-    if let Poll::Ready(asked) = questions.as_mut()?.poll_next(cx) { asked } else { None }
+type Handler = Box<dyn Fn(Asked) + Send>;
+
+impl Topics<'_> {
+    /// Makes the node pass the queries of one type to a part of the agent, unless its program has turned questions off.
+    fn answer<P: Send + Sync + 'static, Q: Query + 'static>(
+        &mut self,
+        part: &Arc<P>,
+        on_query: fn(&Arc<P>, Received<Q>),
+    ) -> io::Result<()> {
+        let questions = loop {
+            match self.handle.answer(Q::TOPIC) {
+                // On an overloaded host, the event loop may need several attempts.
+                Err(QuestionError::Stalled) => {}
+                Err(QuestionError::Disabled) => return Ok(()),
+                result => break result.map_err(io::Error::other)?,
+            }
+        };
+        let part = Arc::clone(part);
+        let handler = move |asked| {
+            if let Some(received) = Received::parse(asked) {
+                on_query(&part, received);
+            }
+        };
+        self.answered.push((questions, Box::new(handler)));
+        Ok(())
+    }
 }

@@ -8,12 +8,13 @@ use bruit::Limits;
 use bruit::net::Loops;
 use bruit_agent::config::RumorClass;
 use bruit_agent::protocol::Control;
+use bruit_agent::protocol::load::STAMP;
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::plot;
 
 use crate::load::find_max::{self, Bounds};
 use crate::load::job::{self, Job};
-use crate::load::{self, Load, PATIENCE, STAMP, Show, agents, cluster};
+use crate::load::{self, Load, Show, Target};
 use crate::time::Time;
 
 /// The highest number of nodes in this process. Each takes up to three threads: for its event loop, its reader and its
@@ -21,14 +22,6 @@ use crate::time::Time;
 const NODES_MAX: i64 = 64;
 /// The highest rate, in rumors a second.
 const RATE_MAX: i64 = 10_000_000;
-/// The most deliveries in one load test. The age of each delivery is kept in memory and takes four bytes.
-const DELIVERIES_MAX: f64 = 1e8;
-/// The most deliveries in one load test of running agents. Each takes 24 bytes more than a delivery between nodes in
-/// this process, for the sequence number and the agent's own measurement.
-const AGENT_DELIVERIES_MAX: f64 = 1e7;
-/// The longest duration with `--flat-out`, where the number of deliveries is not known in advance. In 20 seconds,
-/// [`DELIVERIES_MAX`] allows five million deliveries per second.
-const FLAT_OUT_MAX: Duration = Duration::from_secs(20);
 /// The highest value of `--spin`, the time for which an event loop looks for datagrams before it sleeps. The setting
 /// `net.spin` of an agent has the same limit.
 const SPIN_MAX: Duration = Duration::from_secs(3_600);
@@ -36,6 +29,8 @@ const SPIN_MAX: Duration = Duration::from_secs(3_600);
 const DURATION: Duration = Duration::from_secs(10);
 /// The default duration at each rate with `--find-max`.
 const STEP_DURATION: Duration = Duration::from_secs(2);
+/// How long to wait for the last rumors to arrive after all have been published.
+const PATIENCE: Duration = Duration::from_secs(10);
 /// How long `--find-max` waits for the last rumors at each rate. The time is short, because a rate at which rumors take
 /// longer is too high in any case.
 const STEP_PATIENCE: Duration = Duration::from_secs(3);
@@ -47,8 +42,8 @@ const NOT_IN_A_JOB: [&str; 9] =
 ///
 /// By default, the nodes run in this process, and each reads the rumors of all others. With --control, running agents
 /// of this host are measured, and with --cluster all agents of a cluster. The rate is a schedule: if a rumor is
-/// published late, the delay counts as part of its age. Figures that are not available through a control socket are
-/// shown as a dash, and are null in JSON.
+/// published late, the delay counts as part of its age. Figures that cannot be known are shown as a dash, and are
+/// null in JSON.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The number of nodes, 2 to 64
@@ -58,14 +53,14 @@ pub struct Args {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     publishers: u16,
     /// The control socket of a running agent, to be measured instead of nodes in this process; may be repeated. The
-    /// first agent publishes, and the others listen. An agent does not receive its own rumors, so a single agent only
+    /// first agent publishes, and the others count. An agent does not receive its own rumors, so a single agent only
     /// shows what it accepts and sends
-    #[arg(long, value_name = "PATH", conflicts_with_all = ["nodes", "publishers", "find_max"])]
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["nodes", "publishers"])]
     control: Vec<PathBuf>,
     /// Measure all agents of the cluster to which one agent belongs, on any number of hosts. That agent publishes, and
     /// all others count what arrives and report at the end. Without --control, it is the one that BRUIT_CONTROL names,
     /// or else the only agent of this user
-    #[arg(long, conflicts_with_all = ["nodes", "publishers", "find_max", "flat_out"])]
+    #[arg(long, conflicts_with_all = ["nodes", "publishers", "flat_out"])]
     cluster: bool,
     /// With --cluster, as one of this many tasks of a batch job: run an agent with the settings in BRUIT_JOIN, BRUIT_NAME
     /// and so on, and wait for the others. The task whose agent has the first name publishes and prints the report. Then
@@ -133,26 +128,21 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     if let Some(agents) = args.agents {
         return job::play(Job { agents: agents as usize, timeout: args.timeout }, load, show);
     }
-    if args.cluster {
-        return cluster::play(&load, &Control::at(args.control.first().cloned()), &show).map(drop);
-    }
-    if !args.control.is_empty() {
-        return agents::play(&load, &args.control, &show);
-    }
     if args.find_max {
-        return find_max::play(&load, &args.bounds(&load), &show);
+        let bounds = Bounds { max_loss: args.max_loss, max_p99: *args.max_p99, most: RATE_MAX as u32 };
+        return find_max::play(&load, &args.target(), &bounds, &show);
     }
-    load::play(&load, &show)
+    load::play(&load, &args.target(), &show).map(drop)
 }
 
 impl Args {
     fn load(&self) -> Result<Load, Failure> {
         let load = Load {
-            nodes: if self.control.is_empty() { usize::from(self.nodes) } else { self.control.len() },
+            nodes: usize::from(self.nodes),
             publishers: usize::from(self.publishers),
             rate: self.rate,
             flat_out: self.flat_out,
-            size: self.size as usize,
+            size: self.size,
             duration: self.duration.map_or(if self.find_max { STEP_DURATION } else { DURATION }, Into::into),
             class: self.class,
             patience: if self.find_max { STEP_PATIENCE } else { PATIENCE },
@@ -169,6 +159,12 @@ impl Args {
             return usage(
                 format!("--cluster takes one --control, not {}", self.control.len()),
                 "name only the agent that shall publish; it finds the others by itself",
+            );
+        }
+        if self.find_max && !self.cluster && self.control.len() == 1 {
+            return usage(
+                "--find-max needs an agent that receives the rumors".to_owned(),
+                "give a second --control, or add --cluster",
             );
         }
         if self.publishers > self.nodes {
@@ -188,43 +184,21 @@ impl Args {
                 &format!("--size can be at most {max}"),
             );
         }
-        if self.flat_out && load.duration > FLAT_OUT_MAX {
-            return usage(
-                "the load would make too many deliveries to keep in memory".to_owned(),
-                "with --flat-out, --duration can be at most 20s",
-            );
-        }
-        let (rumors, deliveries) = (load.duration.as_secs_f64() * f64::from(load.rate), deliveries_per_rate(load));
-        let deliveries = deliveries * f64::from(load.rate);
-        // With `--cluster`, the agents only count the rumors, so the deliveries take no memory.
-        if !self.flat_out && !self.cluster && deliveries > self.deliveries_max() {
-            return usage(
-                format!("{deliveries:.0} deliveries are too many to keep in memory"),
-                "lower --rate or --duration, or use fewer nodes",
-            );
-        }
-        if rumors < 1.0 {
+        if load.duration.as_secs_f64() * f64::from(load.rate) < 1.0 {
             return usage("no rumor would be published".to_owned(), "raise --rate or --duration");
         }
         Ok(())
     }
 
-    fn deliveries_max(&self) -> f64 {
-        if self.control.is_empty() { DELIVERIES_MAX } else { AGENT_DELIVERIES_MAX }
-    }
-
-    fn bounds(&self, load: &Load) -> Bounds {
-        Bounds {
-            max_loss: self.max_loss,
-            max_p99: *self.max_p99,
-            most: (self.deliveries_max() / deliveries_per_rate(load)).min(RATE_MAX as f64) as u32,
+    fn target(&self) -> Target {
+        if self.cluster {
+            Target::Cluster(Control::at(self.control.first().cloned()))
+        } else if self.control.is_empty() {
+            Target::Here
+        } else {
+            Target::Listed(self.control.clone())
         }
     }
-}
-
-/// Returns the highest possible number of deliveries in a load test that publishes one rumor per second.
-fn deliveries_per_rate(load: &Load) -> f64 {
-    load.duration.as_secs_f64() * load.nodes as f64
 }
 
 fn share(text: &str) -> Result<f64, String> {

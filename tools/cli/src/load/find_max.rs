@@ -2,7 +2,8 @@
 //! within their bounds. The load test is run at one rate after the other, as [`Search`] chooses them, until the highest
 //! such rate is known. Then it is run at much higher rates, to show where the number of arriving rumors stops growing.
 //!
-//! Each step starts new nodes, so that an overloaded step does not affect the next one.
+//! In this process, each step starts new nodes, so that an overloaded step does not affect the next one. In a running
+//! cluster, a step waits until the publisher has room for rumors again.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use bruit_agent::terminal::plot;
 use serde::Serialize;
 
 use super::report::Report;
-use super::{Load, Show, here, picture};
+use super::{Load, Show, Target, picture};
 
 /// The lowest rate that the search may try is the first rate divided by this number.
 const FALL_MAX: u32 = 64;
@@ -79,8 +80,8 @@ pub struct Found {
 ///
 /// # Errors
 /// [`Code::NotMet`] if the conditions were met at no rate.
-pub fn play(load: &Load, bounds: &Bounds, show: &Show) -> Result<(), Failure> {
-    let found = search(load, bounds, show)?;
+pub fn play(load: &Load, target: &Target, bounds: &Bounds, show: &Show) -> Result<(), Failure> {
+    let found = search(load, target, bounds, show)?;
     if show.json {
         output::print_json(&found)?;
     } else {
@@ -94,7 +95,7 @@ pub fn play(load: &Load, bounds: &Bounds, show: &Show) -> Result<(), Failure> {
     })
 }
 
-fn search(load: &Load, bounds: &Bounds, show: &Show) -> Result<Found, Failure> {
+fn search(load: &Load, target: &Target, bounds: &Bounds, show: &Show) -> Result<Found, Failure> {
     let least = load.rate.div_ceil(FALL_MAX).max(load.duration.as_secs_f64().recip().ceil() as u32);
 
     let mut steps = Vec::new();
@@ -103,7 +104,7 @@ fn search(load: &Load, bounds: &Bounds, show: &Show) -> Result<Found, Failure> {
         output::print(&format!("{}\n", paint.paint(BOLD, &titles())))?;
     }
     let try_at = |rate: u32| -> Result<Step, Failure> {
-        let outcome = here::play(&Load { rate, ..*load }, &format!("load at {rate}/s"))?;
+        let outcome = target.measure(&Load { rate, ..*load }, &format!("load at {rate}/s"))?;
         let step = bounds.judge(outcome.report);
         if !show.json {
             output::print(&step.row(paint))?;

@@ -12,7 +12,7 @@ use bruit_agent::protocol::view::{Members, Tags};
 use bruit_agent::protocol::{Client, Control, NOT_STARTED, Request};
 use bruit_agent::terminal::failure::{Code, Failure};
 
-use super::{Load, Show, cluster};
+use super::{Load, Show, Target};
 use crate::time::Time;
 
 /// How often to look at the members. Each look takes processor time from the load.
@@ -50,7 +50,7 @@ fn take_part(agent: &OwnAgent, job: Job, load: &Load, show: &Show) -> Result<(),
     names.sort_unstable();
     match names.first() {
         Some(&publisher) if *publisher != members.own => follow(&mut client, publisher),
-        _ => check_reports(&names, cluster::play(load, &control, show)?),
+        _ => check_reports(&names, super::play(load, &Target::Cluster(control), show)?.agents.unwrap_or_default()),
     }
 }
 

@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use bruit_agent::protocol::load::{Figures, Published};
+use bruit_agent::protocol::load::Tally;
+use bruit_agent::protocol::measuring::{Ages, Published};
 use bruit_agent::protocol::view::{Distribution, Pairs};
 use bruit_agent::terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, micros, three_digits};
 use serde::Serialize;
 
 use super::Load;
-use super::ages::Ages;
 use super::cluster::Hosts;
-use super::reader::Arrivals;
 use crate::commands::stat;
 
-/// The measurements of a load test. Figures that running agents do not provide are `None`.
+/// The measurements of a load test.
 #[derive(Debug)]
 pub struct Measured {
     /// The names of the agents, if running agents were measured.
@@ -21,18 +20,18 @@ pub struct Measured {
     /// The time from the first publication until all rumors had arrived, or until the load test stopped waiting for
     /// them.
     pub elapsed: Duration,
-    /// The processor time used during the load test, by this process if the nodes are in it, or else by all agents.
-    pub cpu: Option<Duration>,
-    /// The summed counters of all nodes, for the time of the load test.
-    pub counted: Figures,
     /// How many rumors were published, refused or given up.
     pub published: Published,
-    /// The rumors that the readers of the nodes received, or `None` if there was no reader.
-    pub heard: Option<Arrivals>,
+    /// The sum of the tallies of all nodes, for the time of the load test.
+    pub total: Tally,
+    /// How many rumors each node has received.
+    pub by_node: Vec<u64>,
     /// How many allocations the event loops of the nodes made, if allocations were counted.
     pub allocations: Option<u64>,
-    /// The figures of each host, if all agents of a cluster were measured.
+    /// The figures of each host, if running agents were measured.
     pub hosts: Option<Hosts>,
+    /// How many agents were ready to count, but have not reported.
+    pub dropped_out: usize,
 }
 
 /// The results of a load test: the report, and the ages that it summarizes.
@@ -60,7 +59,7 @@ pub struct Report {
     /// The scheduled rate in rumors a second. Null if there was no schedule.
     pub rate: Option<u32>,
     /// The length of each payload, in bytes.
-    pub size: usize,
+    pub size: u32,
     /// The class of the rumors: `urgent`, `normal` or `bulk`.
     pub class: &'static str,
     /// Whether the nodes in this process encrypted their datagrams. Null for agents.
@@ -88,7 +87,6 @@ pub struct Report {
     /// How many rumors all readers together received per second, over the same time as for `arrived_per_s`.
     pub delivered_per_s: Option<f64>,
     /// How many rumors all readers received, divided by the seconds of processor time that all nodes and readers used.
-    /// Null if the agents were measured through their control sockets, without `--cluster`.
     pub delivered_per_core_s: Option<f64>,
     /// How many rumors each node received, in the order of the nodes. A node does not receive its own rumors.
     pub delivered_by_node: Option<Vec<u64>>,
@@ -103,7 +101,7 @@ pub struct Report {
     /// The age of rumors, from their scheduled time until they were read.
     pub age_us: Option<Distribution>,
     /// The age of rumors from publication until arrival, as the agents measured it. Null unless several agents were
-    /// measured through their control sockets, without `--cluster`.
+    /// listed with `--control`.
     pub agent_age_us: Option<Distribution>,
     /// How many datagrams one node sent per second.
     pub datagrams_per_node_s: f64,
@@ -111,11 +109,9 @@ pub struct Report {
     pub bytes_per_node_s: f64,
     /// The average number of rumors in a datagram that held any. Null if none arrived.
     pub rumors_per_datagram: Option<f64>,
-    /// The average number of cores that all nodes together kept busy. Null if the agents were measured through their
-    /// control sockets, without `--cluster`.
+    /// The average number of cores that all nodes together kept busy.
     pub cores_busy: Option<f64>,
-    /// The processor time of all nodes and readers for each rumor read. Null if the agents were measured through their
-    /// control sockets, without `--cluster`.
+    /// The processor time of all nodes and readers for each rumor read.
     pub cpu_us_per_delivery: Option<f64>,
     /// How many datagrams the kernel dropped because the event loop of a node did not read them in time.
     pub kernel_drops: u64,
@@ -125,29 +121,32 @@ pub struct Report {
     /// The longest delay with which a timer of any node fired since that node started.
     pub timer_lateness_max_us: u64,
     /// How many allocations the event loops of the nodes have made: since their start if they were in this process, and
-    /// during the load test if agents were measured. Null if allocations were not counted.
+    /// during the load test if agents were listed. Null if allocations were not counted.
     pub allocations_after_start: Option<u64>,
-    /// The figures of each host. Missing unless all agents of a cluster were measured.
+    /// The figures of each host. Missing if the nodes were in this process.
     #[serde(flatten)]
     pub hosts: Option<Hosts>,
+    /// How many agents were ready to count, but have not reported.
+    #[serde(skip)]
+    dropped_out: usize,
 }
 
 impl Outcome {
     /// Combines the parameters of a load test with its measurements.
     pub fn new(load: &Load, measured: Measured) -> Self {
-        let Measured { agents, elapsed, cpu, counted, published, heard, allocations, hosts } = measured;
-        let is_heard = heard.is_some();
-        let Arrivals { by_node, ages, agent_ages, last, lost, unread } = heard.unwrap_or_default();
-        let delivered = ages.count();
+        let Measured { agents, elapsed, published, total, by_node, allocations, hosts, dropped_out } = measured;
+        let Tally { figures: counted, ages, transit: agent_ages } = total;
+        let (is_heard, delivered) = (load.readers() > 0, counted.delivered);
+        let cpu = (counted.cpu_us > 0).then(|| Duration::from_micros(counted.cpu_us));
         let possible = published.published * load.readers();
         let arrived = counted.new + counted.known;
         let per_node_s = |n: u64| n as f64 / elapsed.as_secs_f64() / load.nodes as f64;
-        let to_the_last = last.max(load.duration).as_secs_f64();
+        let to_the_last = Duration::from_micros(counted.span_us).max(load.duration).as_secs_f64();
         let report = Report {
             schema: 1,
             nodes: load.nodes,
             publishers: load.publishers,
-            rate: load.scheduled(),
+            rate: (!load.flat_out).then_some(load.rate),
             size: load.size,
             class: bruit::Class::from(load.class).name(),
             encrypted: agents.is_none().then_some(load.encrypt),
@@ -163,12 +162,12 @@ impl Outcome {
             delivered_per_s: is_heard.then(|| delivered as f64 / to_the_last),
             delivered_per_core_s: cpu.map(|cpu| delivered as f64 / cpu.as_secs_f64()),
             delivered_by_node: is_heard.then_some(by_node),
-            lost: is_heard.then_some(lost),
-            unread: is_heard.then_some(unread),
+            lost: is_heard.then_some(counted.lost),
+            unread: is_heard.then_some(counted.unread),
             duplicates: counted.known,
             copies_per_node: is_heard.then(|| ratio(arrived, possible)),
             age_us: is_heard.then(|| ages.distribution()),
-            agent_age_us: (is_heard && agents.is_some() && hosts.is_none()).then(|| agent_ages.distribution()),
+            agent_age_us: (agent_ages.count() > 0).then(|| agent_ages.distribution()),
             datagrams_per_node_s: per_node_s(counted.datagrams),
             bytes_per_node_s: per_node_s(counted.sent),
             rumors_per_datagram: (counted.with_rumors > 0).then(|| ratio(arrived, counted.with_rumors)),
@@ -180,6 +179,7 @@ impl Outcome {
             allocations_after_start: allocations,
             agents,
             hosts,
+            dropped_out,
         };
         Self { report, ages, agent_ages }
     }
@@ -187,9 +187,9 @@ impl Outcome {
 
 impl Report {
     /// Returns the share of the scheduled deliveries that did not arrive, because the rumor was refused, too late or
-    /// lost.
+    /// lost. Nothing counts as arrived at an agent that has dropped out.
     pub fn loss(&self) -> f64 {
-        let asked_for = (self.published + self.refused) * (self.nodes as u64 - 1);
+        let asked_for = (self.published + self.refused) * (self.nodes - 1 + self.dropped_out) as u64;
         1.0 - ratio(self.delivered.unwrap_or_default(), asked_for)
     }
 
@@ -210,7 +210,7 @@ impl Report {
     /// Returns a sentence that describes the load test.
     pub fn title(&self) -> String {
         let publish = if self.publishers == 1 { "publishes" } else { "publish" };
-        let (size, time) = (bytes(self.size as u64), three_digits(self.duration_s));
+        let (size, time) = (bytes(self.size.into()), three_digits(self.duration_s));
         match self.rate {
             Some(rate) => {
                 format!("{} {publish} {rate} {} rumors of {size} a second for {time} s", self.who(), self.class)

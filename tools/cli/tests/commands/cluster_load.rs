@@ -64,6 +64,23 @@ fn all_agents_count_and_report() {
 }
 
 #[test]
+fn the_highest_rate_of_a_cluster_is_found() {
+    let dir = scratch("load-cluster-max");
+    // The publisher's store and budget are so small that it refuses rumors at the higher rates.
+    let config = file_in(&dir, "a.toml", "[limits]\nrumors = 64\n[protocol]\nbytes_per_second = 100000\n");
+    let a = Agent::start_with(&dir, "a", &[], &["--config", &config]);
+    let b = Agent::start(&dir, "b", &[&a.addr]);
+    [&a, &b].iter().for_each(|agent| agent.wait(&["--members", "2"]));
+    let search = ["--find-max", "--rate", "200", "--duration", "200ms", "--size", "500", "--max-p99", "1h", "--json"];
+    let out = a.ask(&[&["load", "--cluster"], &search[..]].concat());
+    assert_eq!(out.code, 0, "{out:?}");
+    let doc = out.json();
+    let steps = doc["steps"].as_array().expect("a list");
+    assert!(doc["max"].as_u64() >= Some(200) && steps.iter().any(|step| step["broke"] == "loss"), "{doc}");
+    assert!(steps.iter().all(|step| step["agents"] == json!(["a", "b"])), "{doc}");
+}
+
+#[test]
 fn second_runs_are_refused_until_the_first_is_forgotten() {
     let [a, b, c] = cluster(&scratch("load-second"));
     let mut first = begin(&a, &c, &["--duration", "10m"]);

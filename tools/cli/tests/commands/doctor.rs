@@ -109,7 +109,7 @@ fn doctor_names_a_clock_that_is_hours_off() {
     let answering = std::thread::spawn(move || {
         for asked in questions {
             let clock = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970") + Duration::from_secs(7_215);
-            let _ = asked.reply((clock.as_millis() as i64).to_le_bytes());
+            let _ = asked.reply(format!(r#"{{"clock_ms":{}}}"#, clock.as_millis()));
         }
     });
     until_said(&a, &[], "clock", "warning: the clock of asker is 2h ahead of this agent's");

@@ -88,17 +88,15 @@ fn load_table_fits_the_terminal() {
 
 #[test]
 fn invalid_load_options_are_refused() {
-    let cases: [&[&str]; 18] = [
+    let cases: [&[&str]; 16] = [
         &["--nodes", "1"],
         &["--size", "7"],
         &["--size", "1025"],
         &["--size", "1000000000", "--control", "none"],
         &["--nodes", "3", "--publishers", "4"],
         &["--duration", "0s"],
-        &["--rate", "1000000", "--duration", "1h"],
         &["--flat-out", "--rate", "1000"],
         &["--flat-out", "--find-max"],
-        &["--flat-out", "--duration", "21s"],
         &["--control", "x", "--find-max"],
         &["--control", "x", "--nodes", "3"],
         &["--control", "x", "--publishers", "2"],

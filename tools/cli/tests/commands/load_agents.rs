@@ -1,5 +1,4 @@
-//! Tests `bruit load` with running agents on loopback, and which figures are missing because agents do not provide
-//! them.
+//! Tests `bruit load` with running agents on loopback whose control sockets are listed.
 
 use std::process::Stdio;
 
@@ -9,14 +8,17 @@ use crate::support::{Agent, PATIENCE, bruit, cluster, command, end_of, scratch, 
 
 #[test]
 fn agent_load_is_delivered_and_measured() {
-    let [a, b, c] = cluster(&scratch("load-agents"));
+    let dir = scratch("load-agents");
+    let [a, b, c] = cluster(&dir);
+    let _unlisted = Agent::start(&dir, "d", &[&a.addr]);
+    a.wait(&["--members", "4"]);
     let picture = scratch("load-agents-svg").join("ages.svg");
-    let controls = ["--control", &a.control, "--control", &b.control, "--control", &c.control];
+    let controls = ["--control", &a.control, "--control", &c.control, "--control", &b.control];
     let args = ["load", "--rate", "400", "--duration", "500ms", "--json", "--svg", picture.to_str().expect("a path")];
     let out = bruit(&[&args[..], &controls].concat(), "");
     assert_eq!(out.code, 0, "{out:?}");
     let doc = out.json();
-    assert_eq!((&doc["schema"], &doc["agents"]), (&json!(1), &json!(["a", "b", "c"])));
+    assert_eq!((&doc["schema"], &doc["agents"]), (&json!(1), &json!(["a", "c", "b"])));
     assert_eq!((&doc["nodes"], &doc["publishers"], &doc["class"]), (&json!(3), &json!(1), &json!("urgent")));
     assert_eq!((&doc["published"], &doc["refused"], &doc["delivered"]), (&json!(200), &json!(0), &json!(400)));
     assert_eq!((&doc["delivered_share"], &doc["lost"], &doc["unread"]), (&json!(1.0), &json!(0), &json!(0)));
@@ -29,9 +31,7 @@ fn agent_load_is_delivered_and_measured() {
     for key in ["kernel_drops", "timer_lateness_p99_us", "timer_lateness_max_us", "latest_us", "duplicates"] {
         assert!(doc[key].is_u64(), "{key}: {doc}");
     }
-    for key in ["cpu_us_per_delivery", "refused_because"] {
-        assert!(doc[key].is_null(), "{key}: {doc}");
-    }
+    assert_eq!((&doc["delivered_by_node"], &doc["refused_because"]), (&json!([200, 200]), &json!(null)));
     let counted = json!(bruit_agent::allocations::counted().map(|_| 0));
     assert_eq!(doc["allocations_after_start"], counted);
     let svg = std::fs::read_to_string(&picture).expect("the picture");

@@ -1,6 +1,9 @@
-//! The rules that the load tests of the command `bruit load` and of the agent share.
+//! The parts of a load test that the command `bruit load` and the agent share.
 
+mod ages;
 pub mod counters;
 mod schedule;
 
-pub use schedule::{PAUSE_MAX, Pacer, Schedule};
+pub use ages::Ages;
+pub use counters::Figures;
+pub use schedule::{Due, Pacer, Published, Schedule};

@@ -1,12 +1,14 @@
-//! The times at which the rumors of a load test are due. A late rumor does not postpone the later ones.
+//! Publishes the rumors of a load test on a schedule. A late rumor does not postpone the later ones.
 
 use std::time::{Duration, Instant};
 
-use crate::protocol::load::Published;
+use bruit::net::CommandError;
+use bruit::{Refusal, RumorId};
+use serde::{Deserialize, Serialize};
 
 /// The longest pause that a publisher can make up for, however short the load test is. A busy machine may not run the
 /// publisher for a moment.
-pub const PAUSE_MAX: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Rumors at even intervals. All times count from the start of the load test.
 #[derive(Clone, Copy, Debug)]
@@ -20,15 +22,58 @@ pub struct Schedule {
 impl Schedule {
     /// Returns the scheduled time of the `n`th rumor, counted from 0.
     #[inline]
-    pub fn due(self, n: u64) -> Duration {
-        Duration::from_secs_f64(n as f64 / f64::from(self.rate))
+    fn due(self, n: u64) -> Duration {
+        Duration::try_from_secs_f64(n as f64 / f64::from(self.rate)).unwrap_or(Duration::MAX)
     }
 
-    /// Returns how many rumors to publish together, from the one numbered `next`: all that are due, but 1 to `most`.
-    #[inline]
-    fn batch(self, next: u64, elapsed: Duration, most: u64) -> u64 {
-        let due_by_now = (elapsed.as_secs_f64() * f64::from(self.rate)) as u64 + 1;
-        due_by_now.min(self.rumors).saturating_sub(next).clamp(1, most)
+    /// Returns the time at which all remaining rumors are given up.
+    fn deadline(self) -> Duration {
+        self.due(self.rumors).saturating_mul(2).saturating_add(PAUSE_MAX)
+    }
+}
+
+/// A rumor whose time has come.
+#[derive(Clone, Copy, Debug)]
+pub struct Due {
+    /// Its number, counted from 0.
+    pub number: u64,
+    /// Its scheduled time.
+    pub at: Duration,
+    /// The time since then.
+    pub delay: Duration,
+}
+
+/// The progress of a publisher in a load test. An agent that publishes sends it to its client.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Published {
+    /// The schema version: 1.
+    pub schema: u32,
+    /// Whether the publisher has finished, so that no further report of its progress follows.
+    pub over: bool,
+    /// How many rumors were published.
+    pub published: u64,
+    /// How many rumors the node refused.
+    pub refused: u64,
+    /// The reason for the first refusal.
+    pub refused_because: Option<String>,
+    /// How many rumors were given up, because publishing took more than twice as long as scheduled.
+    pub given_up: u64,
+    /// The longest delay in microseconds from the scheduled time of a rumor to its publication.
+    pub latest_us: u64,
+    /// The sequence number of the last rumor that was published.
+    pub last: u64,
+}
+
+impl Published {
+    /// Returns how many rumors are published or refused.
+    pub const fn offered(&self) -> u64 {
+        self.published + self.refused
+    }
+
+    /// Counts a rumor that the node has refused. Keeps the first reason.
+    pub fn refuse(&mut self, why: impl ToString) {
+        self.refused += 1;
+        self.refused_because.get_or_insert_with(|| why.to_string());
     }
 }
 
@@ -44,62 +89,79 @@ pub struct Pacer {
 impl Pacer {
     /// Begins a schedule whose first rumor is due at `start`.
     pub fn new(schedule: Schedule, start: Instant) -> Self {
-        Self { schedule, start, done: Published::default() }
+        Self { schedule, start, done: Published { schema: 1, ..Published::default() } }
     }
 
     /// Whether every rumor is published, refused or given up.
-    pub const fn is_over(&self) -> bool {
+    const fn is_over(&self) -> bool {
         self.done.offered() + self.done.given_up >= self.schedule.rumors
     }
 
-    /// Waits until the next rumor is due, but not longer than `patience`. Returns whether it was due already.
-    #[inline]
-    pub fn wait(&self, patience: Duration) -> bool {
-        let early = self.schedule.due(self.done.offered()).saturating_sub(self.start.elapsed());
-        if !early.is_zero() {
-            std::thread::sleep(early.min(patience));
+    /// Follows the schedule for so long, and calls `publish` for each rumor when it is due. While the node's queue is
+    /// full, the rumor stays due.
+    ///
+    /// # Errors
+    /// If the node has ended, or will refuse all rumors.
+    pub fn publish_for(
+        &mut self,
+        time: Duration,
+        mut publish: impl FnMut(Due) -> Result<RumorId, CommandError>,
+    ) -> Result<(), CommandError> {
+        let (end, deadline) = (self.start.elapsed() + time, self.schedule.deadline());
+        while !self.is_over() {
+            let (number, now) = (self.done.offered(), self.start.elapsed());
+            let at = self.schedule.due(number);
+            if now >= end {
+                break;
+            } else if now > deadline {
+                self.done.given_up = self.schedule.rumors - number;
+            } else if now < at {
+                std::thread::sleep(at.min(end) - now);
+            } else {
+                let delay = now - at;
+                self.done.latest_us = self.done.latest_us.max(u64::try_from(delay.as_micros()).unwrap_or(u64::MAX));
+                self.count(publish(Due { number, at, delay }))?;
+            }
         }
-        early.is_zero()
+        self.done.over = self.is_over();
+        Ok(())
     }
 
-    /// Gives up all remaining rumors if the load test has run for longer than `limit`. Returns whether it has.
-    pub fn give_up_after(&mut self, limit: Duration) -> bool {
-        if self.start.elapsed() > limit {
-            self.done.given_up = self.schedule.rumors - self.done.offered();
+    fn count(&mut self, result: Result<RumorId, CommandError>) -> Result<(), CommandError> {
+        match result {
+            Ok(id) => (self.done.published, self.done.last) = (self.done.published + 1, id.sequence),
+            Err(CommandError::QueueFull) => {}
+            Err(error @ CommandError::Stopped) => return Err(error),
+            Err(error @ CommandError::Refused(Refusal::RumorsWait { .. })) => self.done.refuse(error),
+            // The load is not the reason, so the node would refuse all later rumors too.
+            Err(error) if self.done.published == 0 => return Err(error),
+            Err(error) => self.done.refuse(error),
         }
-        self.done.given_up > 0
-    }
-
-    /// Returns the delays of the rumors to publish together: all that are due, but 1 to `most`.
-    pub fn batch(&self, most: u64) -> impl ExactSizeIterator<Item = Duration> {
-        let (next, elapsed) = (self.done.offered(), self.start.elapsed());
-        let count = self.schedule.batch(next, elapsed, most) as usize;
-        (0..count).map(move |n| elapsed.saturating_sub(self.schedule.due(next + n as u64)))
-    }
-
-    /// Records the delay of the next rumor, which has just been passed on. Call this before `done` counts the rumor.
-    #[inline]
-    pub fn note_delay(&mut self) {
-        let delay = self.start.elapsed().saturating_sub(self.schedule.due(self.done.offered()));
-        self.done.latest_us = self.done.latest_us.max(u64::try_from(delay.as_micros()).unwrap_or(u64::MAX));
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bruit::Class;
+
     use super::*;
 
     #[test]
-    fn late_rumors_go_together() {
-        let cases = [
-            (0, 0, 1, "the first is due at once"),
-            (1, 499, 1, "the third is not due yet"),
-            (1, 500, 2, "the third is due"),
-            (0, 2_000, 5, "the limit of a batch"),
-            (8, 9_000, 2, "the end of the schedule"),
-        ];
-        for (next, ms, batch, why) in cases {
-            assert_eq!(Schedule { rumors: 10, rate: 4 }.batch(next, Duration::from_millis(ms), 5), batch, "{why}");
-        }
+    fn only_backpressure_may_refuse_the_first_rumor() {
+        let backpressure = CommandError::Refused(Refusal::RumorsWait { class: Class::Urgent, retained: 1 });
+        let hopeless = CommandError::Refused(Refusal::NotJoined);
+        let mut pacer = Pacer::new(Schedule { rumors: 3, rate: 1_000 }, Instant::now());
+        let (mut errors, mut numbers) = ([backpressure, CommandError::QueueFull, hopeless].into_iter(), Vec::new());
+        let result = pacer.publish_for(Duration::from_secs(60), |due| {
+            numbers.push(due.number);
+            Err(errors.next().expect("the third error ends the load"))
+        });
+        assert_eq!((result, numbers, pacer.done.refused), (Err(hopeless), vec![0, 1, 1], 1));
+    }
+
+    #[test]
+    fn endless_schedules_have_no_deadline() {
+        assert_eq!(Schedule { rumors: u64::MAX, rate: 1 }.deadline(), Duration::MAX);
     }
 }

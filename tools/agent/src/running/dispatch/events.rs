@@ -16,7 +16,7 @@ use crate::running::state;
 pub fn events(shared: &Shared, monitor: &Monitor) {
     let cx = &shared.cx;
     let mut count_at: Option<Instant> = None;
-    shared.failures.inherit(&cx.handle);
+    shared.failures.inherit(cx);
     loop {
         let due = count_at.into_iter().chain(shared.partitions.due()).chain(shared.page.sample(&cx.handle)).min();
         let patience = due.map_or(Duration::from_secs(60), |at| at.saturating_duration_since(Instant::now()));
@@ -44,7 +44,7 @@ pub fn events(shared: &Shared, monitor: &Monitor) {
         shared.page.note(&event, is_of_zone, &cx.handle);
         if !is_of_zone {
             monitor.note(&event);
-            shared.failures.note(&event, &cx.handle);
+            shared.failures.note(&event, cx);
             let (level, sentence) = event::sentence(&event);
             cx.log.event(level, event.name(), event::fields(&event), &sentence);
         }

@@ -18,7 +18,7 @@ use crate::protocol::examination::{Examination, Group};
 use crate::running::links::Links;
 use crate::terminal::failure::{Code, Failure};
 use examiner::Examiner;
-pub use questions::{TOPIC, on_question};
+pub use questions::on_query;
 
 /// The longest time for which each step waits.
 const PATIENCE_MAX: Duration = Duration::from_secs(6);
@@ -27,7 +27,7 @@ const STEPS_OF_LINKS: u32 = 20;
 
 /// Answers the request `examine`. With `local`, sends nothing to the members.
 pub fn examine(examiner: &Examiner, links: &Arc<Links>, local: bool, timeout_ms: Option<u64>) -> Examination {
-    let handle = &examiner.handle;
+    let handle = &examiner.cx.handle;
     let mut others = handle.members();
     others.retain(|member| member.state.is_up() && !member.is_self);
     others.sort_by_key(|member| member.name);

@@ -17,41 +17,43 @@ pub fn fingerprint(settings: &Compared) -> u64 {
     hash(&output::json(settings))
 }
 
-/// The settings of an agent. A reply does not depend on the question, so one serves all askers.
+/// The settings of an agent. A description does not depend on the query, so one serves all askers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reply {
+pub struct Description {
     /// The [`fingerprint`] of all compared settings.
-    pub settings: u64,
+    pub fingerprint: u64,
     profile: String,
     /// The settings that do not have the values of the profile.
     #[serde(default, skip_serializing_if = "Compared::is_empty")]
     changed: Compared,
-    /// Whether `changed` lacks settings, because the reply would have been too long.
+    /// Whether `changed` lacks settings, because the description would have been too long.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     cut: bool,
 }
 
-impl Reply {
+impl Description {
     /// Describes settings in at most `room` bytes of JSON, if the fingerprint and the profile fit.
     pub fn new(settings: &Compared, profile: AgentProfile, room: usize) -> Self {
         let defaults = compared_defaults(profile);
         let mut changed = settings.clone();
         changed.retain(|key, value| defaults.get(key) != Some(value));
-        let mut reply = Self { settings: fingerprint(settings), profile: profile.name().into(), changed, cut: false };
-        while output::json(&reply).len() > room {
+        let mut description =
+            Self { fingerprint: fingerprint(settings), profile: profile.name().into(), changed, cut: false };
+        while output::json(&description).len() > room {
             // Drop keys such as `protocol.*` first. Top-level keys such as `voters` matter most.
-            let least = reply.changed.iter().max_by_key(|(key, value)| (key.contains('.'), key.len() + value.len()));
+            let least =
+                description.changed.iter().max_by_key(|(key, value)| (key.contains('.'), key.len() + value.len()));
             let Some(key) = least.map(|(key, _)| key.clone()) else { break };
-            reply.changed.remove(&key);
-            reply.cut = true;
+            description.changed.remove(&key);
+            description.cut = true;
         }
-        reply
+        description
     }
 
-    /// Returns how the settings in this reply differ from `own`, which are based on `own_profile`.
+    /// Returns how the settings in this description differ from `own`, which are based on `own_profile`.
     pub fn compare(&self, members: Vec<String>, own: &Compared, own_profile: AgentProfile) -> Group {
         let own_defaults = compared_defaults(own_profile);
-        // A reply that was cut does not show which settings have their default values.
+        // A description that was cut does not show which settings have their default values.
         let profile = AgentProfile::from_name(&self.profile).filter(|_| !self.cut);
         let mut theirs = profile.map(compared_defaults).unwrap_or_default();
         theirs.insert("profile".to_owned(), self.profile.clone());
@@ -70,7 +72,7 @@ impl Reply {
                 });
             }
         }
-        let complete = fingerprint(&theirs) == self.settings && theirs.len() == own.len();
+        let complete = fingerprint(&theirs) == self.fingerprint && theirs.len() == own.len();
         Group { members, differences, complete }
     }
 }
@@ -82,12 +84,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_show_both_values() {
+    fn descriptions_show_both_values() {
         let own = compared_defaults(Profile::Lan);
         let mut theirs = compared_defaults(Profile::Wan);
         theirs.extend([("voters".to_owned(), "5".to_owned()), ("zones.links".to_owned(), "x".repeat(300))]);
         let compare =
-            |room| Reply::new(&theirs, Profile::Wan.into(), room).compare(Vec::new(), &own, Profile::Lan.into());
+            |room| Description::new(&theirs, Profile::Wan.into(), room).compare(Vec::new(), &own, Profile::Lan.into());
         let find = |group: &Group, key: &str| {
             let found = group.differences.iter().find(|difference| difference.key == key)?;
             Some((format!("{}/{}", found.here, found.there), found.from_profile))

@@ -1,12 +1,11 @@
 //! Finds out who hears whom, for the picture on the page and for `bruit doctor`.
 //!
 //! A node's own data cannot show that. It exchanges datagrams with few members, and indirect probes hide a broken link.
-//! So the agent that is asked lets a `sample` of the members call each other, in a `round` of questions. `verdict`
+//! So the agent that is asked lets a `sample` of the members call each other, in a `round` of queries. `verdict`
 //! judges each link by their reports, and `findings` puts the faults into sentences. Nothing is sent unless somebody
 //! requests the picture.
 
 mod answering;
-mod asking;
 mod findings;
 mod messages;
 mod picture;
@@ -18,17 +17,16 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bruit::Name;
-use bruit::net::Asked;
 use serde::Serialize;
 
 use crate::config::Settings;
 use crate::protocol::examination::TestedLinks;
 use crate::running::context::Context;
 use crate::running::convert;
+use crate::running::queries::Received;
 use crate::running::threads::{locked, thread};
 use answering::Answerer;
-use asking::Asker;
-pub use messages::TOPIC;
+use messages::Request;
 use picture::Picture;
 use verdict::Failures;
 
@@ -36,11 +34,15 @@ use verdict::Failures;
 const PAUSE: Duration = Duration::from_secs(5);
 /// The results of a round are discarded if no other has begun within this time.
 const KEPT_FOR: Duration = Duration::from_secs(30);
+/// The shortest time for which a member waits for a response.
+const PATIENCE_MIN: Duration = Duration::from_secs(2);
 
 /// This agent's part in the tests of links: its own rounds, and its answers to those of others.
 #[derive(Debug)]
 pub struct Links {
-    asker: Asker,
+    cx: Context,
+    /// The time limit for one round trip, with several repeats.
+    patience: Duration,
     answerer: Arc<Answerer>,
     rounds: Mutex<Rounds>,
     /// Signals the end of a round.
@@ -70,18 +72,19 @@ pub struct Document {
 impl Links {
     /// Creates the part of a node with these settings.
     pub fn new(cx: &Context, settings: &Settings) -> Self {
-        let asker = Asker::new(cx, settings.protocol.ack_ceiling);
+        let patience = PATIENCE_MIN.max(2 * settings.protocol.ack_ceiling);
         Self {
-            answerer: Arc::new(Answerer::new(asker.clone())),
-            asker,
+            cx: cx.clone(),
+            patience,
+            answerer: Arc::new(Answerer::new(cx, patience)),
             rounds: Mutex::default(),
             ended: Condvar::new(),
         }
     }
 
-    /// Answers a question of a round.
-    pub fn on_question(&self, asked: Asked) {
-        self.answerer.begin(asked);
+    /// Answers a query of a round.
+    pub fn on_query(&self, received: Received<Request>) {
+        self.answerer.begin(received);
     }
 
     /// Returns the last picture at once, and begins the next round if it is due.
@@ -92,7 +95,7 @@ impl Links {
             self.begin(&mut rounds, &[]);
         }
         if let Some((_, picture)) = &mut rounds.last {
-            sample::forget_changed(&self.asker.cx.handle, picture);
+            sample::forget_changed(&self.cx.handle, picture);
             picture.findings = findings::of(&picture.members, &picture.links);
         }
         let (age_ms, picture) = rounds.last.clone().map(|(at, it)| (convert::millis(at.elapsed()), it)).unzip();
@@ -132,9 +135,9 @@ impl Links {
     }
 
     fn run(&self, doubted: &[Name]) {
-        let handle = &self.asker.cx.handle;
+        let handle = &self.cx.handle;
         let (mut members, total) = sample::choose(handle, doubted);
-        let reports = round::run(&self.asker, &mut members);
+        let reports = round::run(&self.cx, self.patience, &mut members);
         sample::update(handle, &mut members);
         let (mut rounds, now) = (locked(&self.rounds), Instant::now());
         let links = rounds.failures.judge(&members, &reports, now);

@@ -1,4 +1,4 @@
-//! Answers the questions of an agent that leads a load test. The first one starts a thread, which ends with the run.
+//! Answers the queries of an agent that leads a load test. The first one starts a thread, which ends with the run.
 //!
 //! A run ends for this agent with its report. Nobody announces that a run was given up: an agent that hears nothing of it
 //! for a while asks the leader.
@@ -7,85 +7,83 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use bruit::net::Asked;
-use bruit::{Name, Question, Unanswered};
+use bruit::{Name, Unanswered};
 
 use super::Loads;
-use super::part::{Part, SETTLE_EVERY, cannot};
-use crate::protocol::load::{Phase, QUESTION_TOPIC, Reply, Run, TTL};
+use super::part::{Part, SETTLE_EVERY};
+use crate::protocol::load::{Phase, Reply, Run, TTL};
+use crate::running::queries::{self, Received};
 use crate::running::threads::{locked, thread};
-use crate::terminal::output;
 
 /// How often to look whether the rumors have begun to arrive, or have ceased.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How long to wait for a leader to say whether its run goes on.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(2);
 
-/// Handles a question about a run.
-pub fn on_question(loads: &Arc<Loads>, asked: Asked) {
-    let Ok(run) = serde_json::from_slice::<Run>(asked.payload()) else { return };
-    let is_own = asked.from() == loads.handle.name();
+/// Handles a query about a run.
+pub fn on_query(loads: &Arc<Loads>, received: Received<Run>) {
+    let (phase, is_own) = (received.query.phase, received.asker() == loads.cx.handle.name());
     match loads.led() {
         // This confirms the run to its agents, and refuses any other.
-        Some(led) if run.phase != Phase::Report => reply(asked, cannot(led, "it leads a load test")),
-        Some(_) | None if is_own || run.phase == Phase::Count => reply(asked, Vec::new()),
-        Some(_) | None => enqueue(loads, (asked, run)),
+        Some(led) if phase != Phase::Report => refuse(received, led, "it leads a load test".to_owned()),
+        Some(_) | None if is_own || phase == Phase::Count => received.reply(&None),
+        Some(_) | None => enqueue(loads, received),
     }
 }
 
-fn reply(asked: Asked, answer: Vec<u8>) {
-    // This fails only if the node has ended.
-    let _ = asked.reply(answer);
+/// Replies that this agent cannot take part.
+fn refuse(received: Received<Run>, run: u32, why: String) {
+    received.reply(&Some(Reply { run, cannot: Some(why), tally: None }));
 }
 
-/// Passes a question to the thread. Without a thread it is dropped, and the leader reports that this agent is silent.
-fn enqueue(loads: &Arc<Loads>, question: (Asked, Run)) {
-    let mut queue = locked(&loads.questions);
+/// Passes a query to the thread. Without a thread it is dropped, and the leader reports that this agent is silent.
+fn enqueue(loads: &Arc<Loads>, received: Received<Run>) {
+    let mut queue = locked(&loads.queries);
     if queue.is_none() {
-        let ((sender, questions), loads) = (channel(), Arc::clone(loads));
-        *queue = thread("load", move || take_part(&loads, &questions)).ok().map(|_| sender);
+        let ((sender, waiting), loads) = (channel(), Arc::clone(loads));
+        *queue = thread("load", move || take_part(&loads, &waiting)).ok().map(|_| sender);
     }
     if let Some(sender) = &*queue {
-        let _ = sender.send(question);
+        let _ = sender.send(received);
     }
 }
 
-/// Takes part in runs until there is none, and no question waits.
-fn take_part(loads: &Loads, questions: &Receiver<(Asked, Run)>) {
+/// Takes part in runs until there is none, and no query waits.
+fn take_part(loads: &Loads, waiting: &Receiver<Received<Run>>) {
     let mut present: Option<Counting<'_>> = None;
     loop {
-        let question = if let Some(counting) = &present {
-            questions.recv_timeout(if counting.asked.is_some() { SETTLE_EVERY } else { LOOK_EVERY }).ok()
+        let received = if let Some(counting) = &present {
+            waiting.recv_timeout(if counting.asked.is_some() { SETTLE_EVERY } else { LOOK_EVERY }).ok()
         } else {
-            let mut queue = locked(&loads.questions);
-            let Ok(question) = questions.try_recv() else { return *queue = None };
-            Some(question)
+            let mut queue = locked(&loads.queries);
+            let Ok(received) = waiting.try_recv() else { return *queue = None };
+            Some(received)
         };
-        if let Some((asked, run)) = question {
-            present = answer(loads, present, asked, run);
+        if let Some(received) = received {
+            present = answer(loads, present, received);
         }
         present = present.and_then(|counting| counting.go_on(loads));
     }
 }
 
-/// Handles a question, and returns the run in which this agent takes part afterwards.
-fn answer<'a>(loads: &'a Loads, present: Option<Counting<'a>>, asked: Asked, run: Run) -> Option<Counting<'a>> {
-    let leader = asked.from();
+/// Handles a query, and returns the run in which this agent takes part afterwards.
+fn answer<'a>(loads: &'a Loads, present: Option<Counting<'a>>, received: Received<Run>) -> Option<Counting<'a>> {
+    let (leader, run) = (received.asker(), received.query.clone());
     let is_same = |counting: &Counting<'_>| (counting.leader, counting.run.run) == (leader, run.run);
     let present = match present {
         Some(counting) if is_same(&counting) && run.phase == Phase::Report => {
-            return Some(Counting { run, asked: Some(asked), ..counting });
+            return Some(Counting { run, asked: Some(received), ..counting });
         }
         // A leader has only one run at a time.
         other => other.filter(|it| run.phase != Phase::Prepare || it.leader != leader && it.is_running(loads)),
     };
     match Part::begin(loads, leader.id(), &run) {
         Ok(part) => {
-            reply(asked, Reply { run: run.run, ..Reply::default() }.encode(&[]));
+            received.reply(&Some(Reply { run: run.run, ..Reply::default() }));
             Some(Counting { part, leader, run, confirmed: Instant::now(), asked: None })
         }
         Err(why) => {
-            reply(asked, cannot(run.run, why));
+            refuse(received, run.run, why);
             present
         }
     }
@@ -98,8 +96,8 @@ struct Counting<'a> {
     run: Run,
     /// When the leader last said that the run goes on.
     confirmed: Instant,
-    /// The question for the report, once it has come.
-    asked: Option<Asked>,
+    /// The query for the report, once it has come.
+    asked: Option<Received<Run>>,
 }
 
 impl Counting<'_> {
@@ -111,7 +109,7 @@ impl Counting<'_> {
             };
             // The next run may begin as soon as the leader has the report.
             drop(self);
-            reply(asked, report);
+            asked.reply(&Some(report));
             return None;
         }
         let last = self.part.last_arrival();
@@ -126,10 +124,9 @@ impl Counting<'_> {
 
     /// Asks the leader whether the run goes on. One that is too busy to answer gets the benefit of the doubt.
     fn is_running(&self, loads: &Loads) -> bool {
-        let payload = output::json(&Run { phase: Phase::Count, ..self.run.clone() });
-        let question = Question::new(QUESTION_TOPIC, &payload).to(self.leader.as_str()).timeout(CONFIRMED_WITHIN);
-        match loads.handle.ask(question).ok().and_then(|mut answers| answers.next()).map(|answer| answer.result) {
-            Some(Ok(answer)) => Reply::decode(&answer).is_some_and(|(reply, _)| reply.run == self.run.run),
+        let query = (self.leader, Run { phase: Phase::Count, ..self.run.clone() });
+        match queries::ask_each(&loads.cx, &[query], CONFIRMED_WITHIN).pop().flatten() {
+            Some(Ok(reply)) => reply.is_some_and(|reply| reply.run == self.run.run),
             Some(Err(why)) => matches!(why, Unanswered::Silent | Unanswered::Busy),
             None => false,
         }

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use bruit::NodeId;
 use bruit::net::{Delivery, Handle};
 
-use crate::protocol::load::{Ages, Figures, Run, Stamp};
+use crate::protocol::load::{Run, Stamp, Tally};
 use crate::protocol::measuring::counters::{of_node, since};
+use crate::protocol::measuring::{Ages, Figures};
 use crate::terminal::processor;
 
 /// If the agent reads too slowly, deliveries are lost, and it cannot tell which rumors they were. Once no rumor of the
@@ -26,6 +27,8 @@ pub struct Count {
     published: Option<u64>,
     heard: Figures,
     ages: Ages,
+    /// The ages from the publication, if the run asks for them.
+    transit: Option<Ages>,
     /// The times at which the first and the latest rumor of the load test arrived.
     arrived: Option<(Instant, Instant)>,
     /// The counters of the agent when the load test began. They are subtracted from later ones.
@@ -44,6 +47,7 @@ impl Count {
             published: None,
             heard: Figures::default(),
             ages: Ages::default(),
+            transit: run.with_transit.then(Ages::default),
             arrived: None,
             before,
         }
@@ -68,7 +72,10 @@ impl Count {
                 let now = Instant::now();
                 self.heard.delivered += 1;
                 self.arrived = Some((self.arrived.map_or(now, |(first, _)| first), now));
-                self.ages.record(u64::from(stamp.delay_us) + micros(rumor.age));
+                self.ages.record(Duration::from_micros(stamp.delay_us.into()) + rumor.age);
+                if let Some(transit) = &mut self.transit {
+                    transit.record(rumor.age);
+                }
             }
             Delivery::Lost { origin, from, to, .. } if *origin == self.publisher => {
                 self.heard.lost += (to.min(&self.last) + 1).saturating_sub(*from.max(&(self.after + 1)));
@@ -103,10 +110,10 @@ impl Count {
         self.heard.lost.min(self.published.unwrap_or(u64::MAX).saturating_sub(self.heard.delivered))
     }
 
-    /// Returns the figures that this agent has counted in the load test so far.
-    pub fn figures(&self, handle: &Handle) -> Figures {
+    /// Returns all that this agent has counted in the load test so far.
+    pub fn tally(&self, handle: &Handle) -> Tally {
         let span = self.arrived.map_or(Duration::ZERO, |(first, last)| last.duration_since(first));
-        Figures {
+        let figures = Figures {
             delivered: self.heard.delivered,
             lost: self.lost(),
             // Some deliveries were lost because the agent read too slowly. Count at most as many of them as rumors of
@@ -114,12 +121,8 @@ impl Count {
             unread: self.missing().map_or(self.heard.unread, |missing| missing.min(self.heard.unread)),
             span_us: micros(span),
             ..since(counters(handle), self.before)
-        }
-    }
-
-    /// Returns the ages of the rumors that have arrived.
-    pub const fn ages(&self) -> &Ages {
-        &self.ages
+        };
+        Tally { figures, ages: self.ages.clone(), transit: self.transit.clone().unwrap_or_default() }
     }
 }
 
@@ -147,7 +150,15 @@ mod tests {
     #[test]
     fn unread_rumors_of_others_do_not_complete_a_run() {
         let publisher = NodeId::from_u64(1);
-        let run = Run { run: 1, phase: Phase::Report, after: 0, last: Some(9), published: Some(9), patience_ms: 0 };
+        let run = Run {
+            run: 1,
+            phase: Phase::Report,
+            after: 0,
+            last: Some(9),
+            published: Some(9),
+            patience_ms: 0,
+            with_transit: false,
+        };
         let mut count = Count::new(Figures::default(), publisher, &run);
         count.learn(&run);
         let begin = Instant::now();

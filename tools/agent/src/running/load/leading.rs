@@ -2,18 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use bruit::Question;
-use bruit::net::Answers;
-
 use super::Loads;
 use crate::protocol::Refused;
-use crate::protocol::hex::to_hex;
-use crate::protocol::load::{Heard, Phase, QUESTION_TOPIC, Step, TTL, other_run};
+use crate::protocol::load::{Heard, Phase, Step, TTL, other_run};
 use crate::protocol::sockets::Stream;
 use crate::running::clients::stream::send_document;
+use crate::running::queries;
 use crate::running::threads::locked;
-use crate::terminal::failure::{Code, Failure};
-use crate::terminal::output;
+use crate::terminal::failure::Failure;
 
 /// How long an agent may take to answer, beyond its wait for the last rumors.
 const REPLY_WITHIN: Duration = Duration::from_secs(5);
@@ -28,14 +24,13 @@ const PATIENCE_MAX: Duration = Duration::from_secs(3_600);
 /// If the client has gone or does not read.
 pub fn lead(stream: &Stream, loads: &Loads, step: &Step) -> std::io::Result<()> {
     let mut out = stream;
-    let answers = match hold(loads, step).and_then(|()| ask(loads, step)) {
-        Ok(answers) => answers,
+    let ask = |timeout| queries::ask_all(&loads.cx, &step.run, timeout);
+    let outcomes = match hold(loads, step).and_then(|()| timeout(loads, step).map(ask).transpose()) {
+        Ok(outcomes) => outcomes,
         Err(no) => return send_document(&mut out, &Refused::from(&no)),
     };
-    for answer in answers.into_iter().flatten() {
-        let name = Some(answer.from.to_string());
-        let reply_hex = answer.result.ok().map(|reply| to_hex(&reply));
-        send_document(&mut out, &Heard { schema: 1, name, reply_hex })?;
+    for (name, outcome) in outcomes.into_iter().flatten() {
+        send_document(&mut out, &Heard::new(name.as_str(), outcome.ok().flatten().as_ref()))?;
     }
     send_document(&mut out, &Heard { schema: 1, ..Heard::default() })
 }
@@ -44,20 +39,19 @@ pub fn lead(stream: &Stream, loads: &Loads, step: &Step) -> std::io::Result<()> 
 fn hold(loads: &Loads, step: &Step) -> Result<(), Failure> {
     let (mut led, now) = (locked(&loads.led), Instant::now());
     if let Some((_, ends)) = led.filter(|(run, ends)| *run != step.run.run && now < *ends) {
-        return Err(other_run(loads.handle.name().as_str(), ends - now));
+        return Err(other_run(loads.cx.handle.name().as_str(), ends - now));
     }
     *led = (!step.end).then_some((step.run.run, now + TTL));
     Ok(())
 }
 
-/// Asks all members, if the step has a question.
-fn ask(loads: &Loads, Step { run, end }: &Step) -> Result<Option<Answers>, Failure> {
+/// Returns how long the members may take to reply, or `None` if the step asks none.
+fn timeout(loads: &Loads, Step { run, end }: &Step) -> Option<Duration> {
     let settling = match run.phase {
         Phase::Prepare if !end => Duration::ZERO,
         Phase::Report if !end => Duration::from_millis(run.patience_ms).min(PATIENCE_MAX),
-        Phase::Prepare | Phase::Count | Phase::Report => return Ok(None),
+        Phase::Prepare | Phase::Count | Phase::Report => return None,
     };
-    let (payload, members) = (output::json(run), loads.handle.own_view().members().len() as u32);
-    let question = Question::new(QUESTION_TOPIC, &payload).timeout(settling + REPLY_WITHIN + FOR_EACH_MEMBER * members);
-    loads.handle.ask(question).map(Some).map_err(|error| Failure::new(Code::Failed, error))
+    let members = loads.cx.handle.own_view().members().len() as u32;
+    Some(settling + REPLY_WITHIN + FOR_EACH_MEMBER * members)
 }

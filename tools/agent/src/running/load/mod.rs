@@ -13,38 +13,46 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use bruit::net::{Asked, Delivery, Handle};
+use bruit::net::Delivery;
 
-use crate::protocol::load::Run;
+use crate::protocol::load::{Reply, Run};
 use crate::running::clients::rumor_subscriptions::RumorSubscriptions;
+use crate::running::context::Context;
+use crate::running::queries::{Query, Received};
 use crate::running::threads::locked;
-pub use answering::on_question;
+pub use answering::on_query;
 use count::Count;
 pub use count::cpu_us;
 pub use leading::lead;
 pub use publish::publish;
 
+impl Query for Run {
+    const TOPIC: &str = "bruit.load";
+    /// `None` if the agent has nothing to say about the run.
+    type Reply = Option<Reply>;
+}
+
 /// The data with which this agent takes part in load tests.
 #[derive(Debug)]
 pub struct Loads {
-    handle: Handle,
+    cx: Context,
     subscriptions: Arc<RumorSubscriptions>,
     /// The run that this agent leads, and the time at which it ends unless it is renewed.
     led: Mutex<Option<(u32, Instant)>>,
-    /// The queue of the thread that answers questions, while there is one.
-    questions: Mutex<Option<Sender<(Asked, Run)>>>,
+    /// The queue of the thread that answers queries, while there is one.
+    queries: Mutex<Option<Sender<Received<Run>>>>,
     /// The numbers that this agent counts in the present load test, if there is one.
     count: Mutex<Option<Count>>,
 }
 
 impl Loads {
     /// Creates the state of an agent that takes part in no load test yet.
-    pub fn new(handle: &Handle, subscriptions: &Arc<RumorSubscriptions>) -> Self {
+    pub fn new(cx: &Context, subscriptions: &Arc<RumorSubscriptions>) -> Self {
         Self {
-            handle: handle.clone(),
+            cx: cx.clone(),
             subscriptions: Arc::clone(subscriptions),
             led: Mutex::default(),
-            questions: Mutex::default(),
+            queries: Mutex::default(),
             count: Mutex::default(),
         }
     }

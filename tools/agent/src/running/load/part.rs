@@ -12,8 +12,6 @@ use crate::running::threads::locked;
 
 /// How often to look whether all rumors have arrived, once the publisher has finished.
 pub const SETTLE_EVERY: Duration = Duration::from_millis(20);
-/// The longest report in bytes. It fits into one datagram.
-const REPLY_MAX: usize = 1_000;
 
 /// Dropping this value ends the subscription and deletes the count.
 pub struct Part<'a> {
@@ -29,20 +27,15 @@ impl Drop for Part<'_> {
     }
 }
 
-/// Returns the reply of an agent that cannot take part in a run.
-pub fn cannot(run: u32, why: impl ToString) -> Vec<u8> {
-    Reply { run, cannot: Some(why.to_string()), figures: None }.encode(&[])
-}
-
 impl<'a> Part<'a> {
     /// Begins to count the rumors of a run, or says why not.
     pub fn begin(loads: &'a Loads, publisher: NodeId, run: &Run) -> Result<Self, String> {
         if run.phase != Phase::Prepare {
             return Err("restarted or cut off during the run".to_owned());
         }
-        let subscription = loads.subscriptions.add_silent(&loads.handle, Topic::new(TOPIC), Order::Arrival);
+        let subscription = loads.subscriptions.add_silent(&loads.cx.handle, Topic::new(TOPIC), Order::Arrival);
         let subscription = subscription.map_err(|error| error.to_string())?;
-        let (before, mut count) = (count::counters(&loads.handle), locked(&loads.count));
+        let (before, mut count) = (count::counters(&loads.cx.handle), locked(&loads.count));
         if count.is_some() {
             return Err("it takes part in another load test".to_owned());
         }
@@ -59,14 +52,14 @@ impl<'a> Part<'a> {
     /// out the preparation of the load test.
     pub fn restart_counters(&self) {
         // Read the counters before taking the lock: the loop may take a while to answer, and rumors arrive meanwhile.
-        let before = count::counters(&self.loads.handle);
+        let before = count::counters(&self.loads.cx.handle);
         if let Some(count) = locked(&self.loads.count).as_mut().filter(|count| count.last_arrival().is_none()) {
             count.begin(before);
         }
     }
 
     /// Returns the report once all rumors have arrived, or the time limit for missing ones is over.
-    pub fn report(&mut self, run: &Run) -> Option<Vec<u8>> {
+    pub fn report(&mut self, run: &Run) -> Option<Reply> {
         let since = *self.reports_since.get_or_insert_with(Instant::now);
         let mut counting = locked(&self.loads.count);
         let (count, now) = (counting.as_mut()?, Instant::now());
@@ -74,10 +67,6 @@ impl<'a> Part<'a> {
         if !count.is_complete(since, now) && now.duration_since(since) < Duration::from_millis(run.patience_ms) {
             return None;
         }
-        let reply = Reply { run: run.run, cannot: None, figures: Some(count.figures(&self.loads.handle)) };
-        Some(match count.ages().encode(REPLY_MAX.saturating_sub(reply.encode(&[]).len())) {
-            Some(ages) => reply.encode(&ages),
-            None => cannot(run.run, format_args!("its report is longer than {REPLY_MAX} bytes")),
-        })
+        Some(Reply { run: run.run, cannot: None, tally: Some(count.tally(&self.loads.cx.handle)) })
     }
 }

@@ -1,24 +1,23 @@
 //! Remembers the members that have failed and not come back. The node forgets dead members after a while, but a person
 //! who looks later still wants to know of them.
 //!
-//! An agent that joins asks a few members for their lists, so that a rolling restart does not end the warning. The
-//! question is empty. The answer is a JSON object with the milliseconds since each failure, by name.
+//! An agent that joins asks a few members for their lists, so that a rolling restart does not end the warning.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use bruit::net::{Answers, Asked, Handle};
+use bruit::net::Handle;
 use bruit::wire::State;
-use bruit::{Event, Name, Question};
+use bruit::{Event, Name};
+use serde::{Deserialize, Serialize};
 
+use crate::running::context::Context;
 use crate::running::convert::millis;
+use crate::running::queries::{self, Query, Received};
 use crate::running::threads::{locked, thread};
-use crate::terminal::output;
 
-/// The topic of the question.
-pub const TOPIC: &str = "bruit.failures";
 /// How long a failure is remembered.
 const KEPT_FOR: Duration = Duration::from_secs(3_600);
 /// The most failures that are remembered.
@@ -28,15 +27,25 @@ const ASKED_MAX: usize = 4;
 /// How long they may take to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
+/// The query of a joining agent.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct List;
+
+impl Query for List {
+    const TOPIC: &str = "bruit.failures";
+    /// The milliseconds since each failure, by name.
+    type Reply = BTreeMap<String, u64>;
+}
+
 /// The failed members, each with the time at which it is forgotten.
 #[derive(Debug, Default)]
 pub struct Failures(Mutex<BTreeMap<String, Instant>>);
 
 impl Failures {
     /// Notes an event of the membership.
-    pub fn note(self: &Arc<Self>, event: &Event, handle: &Handle) {
+    pub fn note(self: &Arc<Self>, event: &Event, cx: &Context) {
         match event {
-            Event::Joined { .. } => self.inherit(handle),
+            Event::Joined { .. } => self.inherit(cx),
             Event::Failed(member) => add(&mut locked(&self.0), member.name, Duration::ZERO),
             Event::Up(member) | Event::Refuted(member) | Event::Left(member) => {
                 locked(&self.0).remove(member.name.as_str());
@@ -51,27 +60,25 @@ impl Failures {
     }
 
     /// Answers a joining agent.
-    pub fn on_question(&self, asked: Asked) {
-        // This fails only if the node has ended.
-        let _ = asked.reply(output::json(&self.ages_ms()));
+    pub fn on_query(&self, received: Received<List>) {
+        received.reply(&self.ages_ms());
     }
 
     /// Asks some random members for their lists, if this node is a member. Returns at once.
-    pub fn inherit(self: &Arc<Self>, handle: &Handle) {
-        let (mut others, random) = (handle.members(), RandomState::new());
+    pub fn inherit(self: &Arc<Self>, cx: &Context) {
+        let (mut others, random) = (cx.handle.members(), RandomState::new());
         others.retain(|member| member.state == State::Alive && !member.is_self);
         others.sort_by_cached_key(|member| random.hash_one(member.id));
         others.truncate(ASKED_MAX);
-        if others.is_empty() || handle.phase() != bruit::Phase::Joined {
+        if others.is_empty() || cx.handle.phase() != bruit::Phase::Joined {
             return;
         }
-        let (failures, handle) = (Arc::clone(self), handle.clone());
+        let (failures, cx) = (Arc::clone(self), cx.clone());
         // Without a thread, only the warning about forgotten members is missing.
         let _ = thread("failures", move || {
-            let ask = |to: &Name| handle.ask(Question::new(TOPIC, "").to(to.as_str()).timeout(ANSWER_WITHIN)).ok();
-            let asked: Vec<Answers> = others.iter().filter_map(|member| ask(&member.name)).collect();
-            for answer in asked.into_iter().flatten().filter_map(|answer| answer.result.ok()) {
-                failures.take_over(serde_json::from_slice(&answer).unwrap_or_default(), &handle);
+            let lists: Vec<_> = others.iter().map(|member| (member.name, List)).collect();
+            for ages_ms in queries::ask_each(&cx, &lists, ANSWER_WITHIN).into_iter().flatten().flatten() {
+                failures.take_over(ages_ms, &cx.handle);
             }
         });
     }

@@ -1,14 +1,13 @@
 //! The part of the report that names single hosts: what each has received and used, which were the worst, and which
 //! have not reported.
 
-use bruit::Sketch;
-use bruit_agent::protocol::load::{Figures, Published};
+use bruit_agent::protocol::load::Tally;
+use bruit_agent::protocol::measuring::Figures;
 use bruit_agent::protocol::view::Distribution;
 use bruit_agent::terminal::output::{BAD, BOLD, Cell, PLAIN, Paint, Table, bytes, micros};
 use serde::Serialize;
 
-use super::member::{Answer, Silent};
-use crate::load::ages::Ages;
+use super::member::Silent;
 
 /// The most hosts in the table of the worst hosts.
 const WORST_MAX: usize = 5;
@@ -62,7 +61,8 @@ pub struct Host {
 }
 
 impl Host {
-    fn new(name: &str, figures: &Figures) -> Self {
+    /// Returns the figures of the publisher, at which nothing arrives.
+    pub fn of_publisher(name: &str, figures: &Figures) -> Self {
         Self {
             name: name.to_owned(),
             delivered: None,
@@ -77,19 +77,17 @@ impl Host {
         }
     }
 
-    fn of_answer((host, reply, ages): &Answer, published: u64) -> Self {
-        let figures = reply.figures.unwrap_or_default();
+    /// Returns the figures of a host that has reported on so many published rumors.
+    pub fn of_report(name: &str, Tally { figures, ages, .. }: &Tally, published: u64) -> Self {
         let settled = figures.delivered + figures.lost + figures.unread;
-        let mut sketch = Sketch::new();
-        sketch.merge_encoded(ages);
         Self {
             delivered: Some(figures.delivered),
             lost: Some(figures.lost),
             unread: Some(figures.unread),
             missing: Some(published.saturating_sub(settled)),
             copies: (figures.new > 0).then(|| (figures.new + figures.known) as f64 / figures.new as f64),
-            age_us: Some(Ages::Sketched(Box::new(sketch)).distribution()),
-            ..Self::new(&host.name, &figures)
+            age_us: Some(ages.distribution()),
+            ..Self::of_publisher(name, figures)
         }
     }
 
@@ -104,21 +102,6 @@ impl Host {
 }
 
 impl Hosts {
-    /// Puts the figures of all hosts together. `own` has the counters of the publisher during the load.
-    pub fn new(
-        publisher: &str,
-        own: &Figures,
-        published: &Published,
-        answers: &[Answer],
-        silent: Vec<Silent>,
-        overhead: Overhead,
-    ) -> Self {
-        let mut others: Vec<Host> = answers.iter().map(|answer| Host::of_answer(answer, published.published)).collect();
-        others.sort_by(|a, b| a.name.cmp(&b.name));
-        let hosts = [Host::new(publisher, own)].into_iter().chain(others).collect();
-        Self { hosts, silent, overhead }
-    }
-
     /// Returns how many deliveries are missing at all hosts together. A delivery is missing if the rumor neither
     /// arrived at a host nor was reported as lost there.
     pub fn missing(&self) -> u64 {
@@ -162,7 +145,7 @@ impl Hosts {
                 cpu.into(),
             ]);
         }
-        let mut text = format!("\n{}", table.render(paint));
+        let mut text = if all == 0 { String::new() } else { format!("\n{}", table.render(paint)) };
         if !self.silent.is_empty() {
             let title = format!("{} without a report:", self.silent.len());
             text += &format!("\n{}\n", paint.paint(BOLD, &title));

@@ -1,35 +1,42 @@
 //! Asks the agents of a cluster to take part in a load test (a run), and afterwards to report what they have counted.
 //!
-//! The publishing agent puts the questions ([`bruit_agent::protocol::load`]). The results list the agents that do not
-//! reply in time, with the reason if it is known.
+//! The publishing agent puts the questions ([`bruit_agent::protocol::load`]). The agents that do not reply in time are
+//! noted, with the reason if it is known.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use bruit_agent::protocol::hex::from_hex;
-use bruit_agent::protocol::load::{self, Heard, Phase, Publishing, Reply, Run, Step, TTL};
+use bruit_agent::protocol::load::{self, Heard, Phase, Publishing, Reply, Run, Step, TTL, Tally};
+use bruit_agent::protocol::measuring::Published;
 use bruit_agent::protocol::view::{Info, Members, Stat};
 use bruit_agent::protocol::{Client, Control, Next, Request, line, parse};
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::progress::Line;
 
-use super::member::{Host, Replies, Silent, no_answer};
+use super::listed::Listed;
+use super::member::{Participant, Silent, joined};
 
 /// If the publishing agent sends no progress report for this long, the load test fails.
 const TELLS_WITHIN: Duration = Duration::from_secs(10);
 /// How often to renew the run, so that it does not expire.
 const RENEW_EVERY: Duration = Duration::from_secs(2);
+/// How long to wait until the publisher has room for rumors. An earlier run may have filled its store.
+const ROOM_WITHIN: Duration = Duration::from_secs(10);
 /// The publisher has finished if it has sent no rumor for this long.
 const QUIET_FOR: Duration = Duration::from_millis(300);
-/// How often to look whether it has.
+/// How often to look at the publisher during these waits.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Talks with all agents of a cluster through one of them. Dropping this value ends the load test (the run).
 pub struct Inquiry<'a> {
     control: &'a Control,
     lead: Lead,
+    /// The agents to which the run is limited, if it is.
+    listed: Option<Listed>,
     /// The agent that publishes.
     pub info: Info,
+    /// The agents that were asked, and have not given a usable reply.
+    pub silent: Vec<Silent>,
 }
 
 /// The run, and the connection over which it is renewed.
@@ -61,36 +68,53 @@ impl Drop for Lead {
 }
 
 impl<'a> Inquiry<'a> {
-    /// Connects to an agent, and publishes a first rumor to find out whether the agent accepts such rumors. This rumor
-    /// does not count in the results.
+    /// Connects to the agent that shall publish, and reserves it for a run.
     ///
     /// # Errors
-    /// If the agent is no member of a cluster, does not accept the rumor, or if another run has not ended yet.
-    pub fn begin(control: &'a Control, publishing: Publishing, patience: Duration) -> Result<Self, Failure> {
+    /// If the agent is no member of a cluster, does not accept such rumors, or if another run has not ended yet.
+    pub fn begin(
+        control: &'a Control,
+        listed: Option<Listed>,
+        publishing: Publishing,
+        patience: Duration,
+    ) -> Result<Self, Failure> {
         let mut client = Client::connect(control)?;
-        let info: Info = client.ask(&Request::Info {})?;
-        if info.phase != "joined" {
-            let cause = format!("`{}` has not joined the cluster yet: it is {}", info.name, info.phase);
-            return Err(Failure::new(Code::Failed, cause).advise("use `bruit wait --members N` to wait for it"));
-        }
-        let first = Publishing { rumors: 1, ..publishing };
-        client.sender()?.send(line(&Request::Load(first)).as_bytes())?;
-        let first = published(&mut client, |_| Ok(()))?;
+        let info = joined(&mut client)?;
         let run = Run {
             run: publishing.run,
             phase: Phase::Prepare,
-            after: first.last,
+            after: publish_first(&mut client, publishing)?,
             last: None,
             published: None,
             patience_ms: u64::try_from(patience.as_millis()).unwrap_or(u64::MAX),
+            with_transit: listed.is_some(),
         };
-        Ok(Self { control, lead: Lead::begin(client, run)?, info })
+        Ok(Self { control, lead: Lead::begin(client, run)?, listed, info, silent: Vec::new() })
     }
 
-    /// Returns all other members that are up.
-    pub fn others(&mut self) -> Result<Vec<Host>, Failure> {
-        let members: Members = self.lead.client.ask(&Request::Members {})?;
-        Ok(members.members.iter().filter(|member| member.id != self.info.id).filter_map(Host::new).collect())
+    /// Returns the agents that shall count: the listed ones, or else all other members that are up, by name.
+    ///
+    /// # Errors
+    /// If a whole cluster is to be measured, but the publisher is its only member.
+    pub fn others(&mut self) -> Result<Vec<Participant>, Failure> {
+        if let Some(listed) = &self.listed {
+            return Ok(listed.others.clone());
+        }
+        let Members { own, members, .. } = self.lead.client.ask(&Request::Members {})?;
+        let others = members.iter().filter(|member| member.id != self.info.id);
+        let mut others: Vec<Participant> = others.filter_map(Participant::new).collect();
+        others.sort_by(|a, b| a.name.cmp(&b.name));
+        if others.is_empty() {
+            let cause = format!("`{own}` sees no other member that is alive, so nobody would receive the rumors");
+            return Err(Failure::because(cause)
+                .advise("start more agents that join it, or measure nodes in this process with `bruit load` alone"));
+        }
+        Ok(others)
+    }
+
+    /// Returns how many allocations the event loops have made so far. That is known only of listed agents.
+    pub fn allocations(&mut self) -> Result<Option<u64>, Failure> {
+        self.listed.as_mut().map_or(Ok(None), Listed::allocations)
     }
 
     /// Returns the counters of the agent that publishes.
@@ -98,21 +122,30 @@ impl<'a> Inquiry<'a> {
         self.lead.client.ask(&Request::Stat {})
     }
 
-    /// Asks these agents to count the rumors of this run. Returns the agents that are ready to count, and the others
-    /// with the reasons.
+    /// Asks these agents to count the rumors of this run. Returns those that are ready.
     ///
     /// # Errors
     /// If another run begins at the same time.
-    pub fn prepare(&mut self, hosts: Vec<Host>) -> Result<(Vec<Host>, Vec<Silent>), Failure> {
-        let replies = self.ask(hosts, "asking agents")?;
-        Ok((replies.answers.into_iter().map(|(host, ..)| host).collect(), replies.silent))
+    pub fn prepare(&mut self, agents: Vec<Participant>) -> Result<Vec<Participant>, Failure> {
+        self.ask(agents, "asking agents", |agent, _| agent)
+    }
+
+    /// Makes the agent publish all rumors. Meanwhile shows a progress line with this name.
+    pub fn publish(&mut self, publishing: Publishing, name: &str) -> Result<Published, Failure> {
+        let progress = Line::new(name);
+        publish(&mut Client::connect(self.control)?, publishing, |told| {
+            crate::load::tell(&progress, told.offered(), publishing.rumors);
+            self.renew()
+        })
     }
 
     /// Renews the run, if that was done more than [`RENEW_EVERY`] ago.
-    pub fn renew(&mut self) -> Result<(), Failure> {
+    fn renew(&mut self) -> Result<(), Failure> {
         if self.lead.renewed.elapsed() >= RENEW_EVERY {
             self.lead.renewed = Instant::now();
             self.lead.client.ask_raw(&self.lead.step(false))?;
+            // This fails if a listed agent has gone.
+            self.allocations()?;
         }
         Ok(())
     }
@@ -141,20 +174,38 @@ impl<'a> Inquiry<'a> {
         Ok(last)
     }
 
-    /// Collects the reports of all agents.
-    pub fn report(&mut self, hosts: Vec<Host>, published: &load::Published) -> Result<Replies, Failure> {
+    /// Collects the reports of these agents. Passes each to `take` as it arrives, and returns the results in the order of
+    /// the agents.
+    pub fn report<T>(
+        &mut self,
+        agents: Vec<Participant>,
+        published: &Published,
+        mut take: impl FnMut(&str, Tally) -> T,
+    ) -> Result<Vec<T>, Failure> {
         let run = &mut self.lead.run;
         (run.phase, run.published, run.last) = (Phase::Report, Some(published.published), Some(published.last));
-        self.ask(hosts, "collecting reports")
+        self.ask(agents, "collecting reports", |agent, reply| take(&agent.name, reply.tally.unwrap_or_default()))
     }
 
     /// Asks these agents to take part or to report, as the phase of the load test requires.
-    fn ask(&mut self, hosts: Vec<Host>, what: &str) -> Result<Replies, Failure> {
-        let (progress, mut replies) = (Line::new(what), Replies::default());
+    ///
+    /// # Errors
+    /// If one of them leads another run, or if a listed agent is silent.
+    fn ask<T>(
+        &mut self,
+        agents: Vec<Participant>,
+        what: &str,
+        mut take: impl FnMut(Participant, Reply) -> T,
+    ) -> Result<Vec<T>, Failure> {
+        if agents.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (progress, all) = (Line::new(what), agents.len());
         let mut client = Client::connect(self.control)?;
         client.sender()?.send(line(&Request::LoadStep(Step { run: self.lead.run.clone(), end: false })).as_bytes())?;
-        let mut waiting: BTreeMap<String, Host> = hosts.into_iter().map(|host| (host.name.clone(), host)).collect();
-        let (all, mut silent) = (waiting.len(), Vec::new());
+        let numbered = agents.into_iter().enumerate();
+        let mut waiting: BTreeMap<_, _> = numbered.map(|(nth, agent)| (agent.name.clone(), (nth, agent))).collect();
+        let (mut taken, mut unanswered) = (BTreeMap::new(), Vec::new());
         while !waiting.is_empty() {
             self.renew()?;
             let heard: Heard = match client.next_within(Some(RENEW_EVERY))? {
@@ -162,36 +213,65 @@ impl<'a> Inquiry<'a> {
                 Next::Nothing => continue,
                 Next::Closed => return Err(client.closed()),
             };
-            let Some(name) = heard.name else { break };
-            let Some(host) = waiting.remove(&name) else { continue };
-            match heard.reply_hex.as_deref().and_then(from_hex).as_deref().and_then(Reply::decode) {
-                Some((reply, _)) if reply.run != self.lead.run.run => return Err(load::other_run(&name, TTL)),
-                Some((reply, ages)) => replies.add(host, reply, ages.to_vec()),
-                None => silent.push(host),
+            let Some(name) = &heard.name else { break };
+            let Some((nth, agent)) = waiting.remove(name) else { continue };
+            match heard.reply() {
+                Some(reply) if reply.run != self.lead.run.run => return Err(load::other_run(name, TTL)),
+                Some(Reply { cannot: Some(why), .. }) => self.silent.push(Silent { name: agent.name, why }),
+                Some(reply) => _ = taken.insert(nth, take(agent, reply)),
+                None => unanswered.push(agent),
             }
             progress.tell((all - waiting.len()) as u32, all as u32);
         }
-        silent.extend(waiting.into_values());
-        if !silent.is_empty() {
+        unanswered.extend(waiting.into_values().map(|(_, agent)| agent));
+        self.note_silent(unanswered)?;
+        Ok(taken.into_values().collect())
+    }
+
+    /// Notes the agents that have not answered, each with the reason.
+    fn note_silent(&mut self, agents: Vec<Participant>) -> Result<(), Failure> {
+        if !agents.is_empty() {
             let members: Members = self.lead.client.ask(&Request::Members {})?;
-            let named = |host: Host| Silent { why: host.gone(&members).unwrap_or_else(no_answer), name: host.name };
-            replies.silent.extend(silent.into_iter().map(named));
+            self.silent.extend(agents.into_iter().map(|it| Silent { why: it.why_silent(&members), name: it.name }));
         }
-        Ok(replies)
+        match self.silent.first() {
+            Some(Silent { name, why }) if self.listed.is_some() => {
+                Err(Failure::new(Code::Unreachable, format_args!("`{name}` does not take part: {why}"))
+                    .advise("leave out its socket, or use --cluster, which goes on without such agents"))
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 }
 
-/// Reads the progress reports of an agent that publishes, and returns the last one. Calls `tell` for each earlier
-/// report.
+/// Publishes one rumor that does not count in the results, to find out whether the agent accepts such rumors. Returns its
+/// sequence number.
+fn publish_first(client: &mut Client, publishing: Publishing) -> Result<u64, Failure> {
+    let end = Instant::now() + ROOM_WITHIN;
+    loop {
+        let first = publish(client, Publishing { rumors: 1, ..publishing }, |_| Ok(()))?;
+        if first.published > 0 {
+            return Ok(first.last);
+        }
+        if Instant::now() > end {
+            return Err(Failure::because(first.refused_because.as_deref().unwrap_or("the agent takes no rumor")));
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
+}
+
+/// Makes an agent publish. Calls `tell` for each report of its progress but the last, which it returns.
 ///
 /// # Errors
 /// The agent's refusal, or if it says nothing for too long.
-pub fn published(
+fn publish(
     client: &mut Client,
-    mut tell: impl FnMut(&load::Published) -> Result<(), Failure>,
-) -> Result<load::Published, Failure> {
+    publishing: Publishing,
+    mut tell: impl FnMut(&Published) -> Result<(), Failure>,
+) -> Result<Published, Failure> {
+    client.sender()?.send(line(&Request::Load(publishing)).as_bytes())?;
     loop {
-        let told: load::Published = match client.next_within(Some(TELLS_WITHIN))? {
+        let told: Published = match client.next_within(Some(TELLS_WITHIN))? {
             Next::Line(said) => parse(&said)?,
             Next::Closed => return Err(client.closed()),
             Next::Nothing => return Err(client.silent()),

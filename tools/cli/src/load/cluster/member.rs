@@ -1,30 +1,31 @@
 //! The agents that take part in a load test, and the reasons why one does not report.
 
-use bruit_agent::protocol::load::Reply;
-use bruit_agent::protocol::view::{Member, Members};
+use bruit_agent::protocol::view::{Info, Member, Members};
+use bruit_agent::protocol::{Client, Request};
+use bruit_agent::terminal::failure::Failure;
 
 /// An agent that takes part in the run.
 #[derive(Clone, Debug)]
-pub struct Host {
+pub struct Participant {
     /// The agent's name.
     pub name: String,
     boot: String,
 }
 
-impl Host {
-    /// Returns the host for a member, if that is up.
+impl Participant {
+    /// Returns the participant for a member, if that is up.
     pub fn new(member: &Member) -> Option<Self> {
         is_up(member).then(|| Self { name: member.name.clone(), boot: member.boot_id.clone() })
     }
 
-    /// Returns the reason why the agent cannot reply any more, if the list of members shows one.
-    pub fn gone(&self, members: &Members) -> Option<String> {
+    /// Returns the reason why the agent has not replied, as far as the list of members shows it.
+    pub fn why_silent(&self, members: &Members) -> String {
         match members.members.iter().find(|member| member.name == self.name) {
-            None => Some("it is no member any more".to_owned()),
-            Some(member) if member.unreachable => Some("its zone is unreachable".to_owned()),
-            Some(member) if !is_up(member) => Some(format!("it is {}", member.state)),
-            Some(member) if member.boot_id != self.boot => Some("it was restarted during the run".to_owned()),
-            Some(_) => None,
+            None => "it is no member any more".to_owned(),
+            Some(member) if member.unreachable => "its zone is unreachable".to_owned(),
+            Some(member) if !is_up(member) => format!("it is {}", member.state),
+            Some(member) if member.boot_id != self.boot => "it was restarted during the run".to_owned(),
+            Some(_) => "no answer; it is stopped, or a program without an agent".to_owned(),
         }
     }
 }
@@ -38,33 +39,19 @@ pub struct Silent {
     pub why: String,
 }
 
-/// An agent, its reply, and an encoded summary ([`bruit::Sketch`]) of the ages of the rumors that it received.
-pub type Answer = (Host, Reply, Vec<u8>);
-
-/// The outcome of asking some agents.
-#[derive(Default)]
-pub struct Replies {
-    /// The agents that have replied.
-    pub answers: Vec<Answer>,
-    /// The agents without a usable reply.
-    pub silent: Vec<Silent>,
-}
-
-impl Replies {
-    /// Notes the reply of an agent.
-    pub fn add(&mut self, host: Host, reply: Reply, ages: Vec<u8>) {
-        match &reply.cannot {
-            Some(why) => self.silent.push(Silent { name: host.name, why: why.clone() }),
-            None => self.answers.push((host, reply, ages)),
-        }
+/// Returns the description of an agent.
+///
+/// # Errors
+/// If it is no member of a cluster.
+pub fn joined(client: &mut Client) -> Result<Info, Failure> {
+    let info: Info = client.ask(&Request::Info {})?;
+    if info.phase != "joined" {
+        let cause = format!("`{}` has not joined the cluster yet: it is {}", info.name, info.phase);
+        return Err(Failure::because(cause).advise("use `bruit wait --members N` to wait for it"));
     }
+    Ok(info)
 }
 
 fn is_up(member: &Member) -> bool {
     matches!(&member.state[..], "alive" | "suspect") && !member.unreachable
-}
-
-/// Returns the reason for an agent of which nothing else is known.
-pub fn no_answer() -> String {
-    "no answer; it is stopped, or a program without an agent".to_owned()
 }

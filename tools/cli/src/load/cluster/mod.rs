@@ -6,112 +6,87 @@
 
 mod hosts;
 mod inquiry;
+mod listed;
 mod member;
 
 use std::time::{Duration, Instant};
 
-use bruit::Sketch;
-use bruit_agent::protocol::load::{Figures, Published, Publishing};
-use bruit_agent::protocol::measuring::counters;
+use bruit_agent::protocol::Control;
+use bruit_agent::protocol::load::{Publishing, Tally};
+use bruit_agent::protocol::measuring::{Figures, counters};
 use bruit_agent::protocol::view::Stat;
-use bruit_agent::protocol::{Client, Control, Request};
 use bruit_agent::terminal::failure::{Code, Failure};
-use bruit_agent::terminal::progress::Line;
 
-use super::ages::Ages;
-use super::reader::Arrivals;
+use super::Load;
 use super::report::{Measured, Outcome};
-use super::{Load, Show};
+use hosts::{Host, Overhead};
 use inquiry::Inquiry;
-use member::{Answer, Replies, Silent};
+use member::Silent;
 
-pub use hosts::{Hosts, Overhead};
+pub use hosts::Hosts;
+pub use listed::Listed;
 
-/// Runs the load test in the cluster of the agent that `control` names, and reports the results. Returns the names of
-/// the agents that have published or reported.
+/// Runs a load test in the cluster of the agent that `control` names, among all its agents or the `listed` ones.
+/// Meanwhile shows a progress line with this name.
 ///
 /// # Errors
-/// If the agent is the only member, if another load test is running, or if no agent takes part.
-pub fn play(load: &Load, control: &Control, show: &Show) -> Result<Vec<String>, Failure> {
-    let publishing = Publishing {
-        run: number(),
-        rumors: load.schedule().rumors,
-        rate: load.rate,
-        size: u32::try_from(load.size).unwrap_or(u32::MAX),
-        class: load.class,
-    };
-    let mut inquiry = Inquiry::begin(control, publishing, load.patience)?;
-    let others = inquiry.others()?;
-    if others.is_empty() {
-        let cause =
-            format!("`{}` sees no other member that is alive, so nobody would receive the rumors", inquiry.info.name);
-        return Err(Failure::new(Code::Failed, cause)
-            .advise("start more agents that join it, or measure nodes in this process with `bruit load` alone"));
-    }
+/// If another load test is running, or if no agent takes part.
+pub fn measure(load: &Load, control: &Control, listed: Option<Listed>, name: &str) -> Result<Outcome, Failure> {
+    let (rumors, is_listed) = (load.schedule().rumors, listed.is_some());
+    let publishing = Publishing { run: number(), rumors, rate: load.rate, size: load.size, class: load.class };
+    let mut inquiry = Inquiry::begin(control, listed, publishing, load.patience)?;
+    let (others, allocated_before) = (inquiry.others()?, inquiry.allocations()?);
     let (idle, began) = (inquiry.stat()?, Instant::now());
-    let (ready, mut silent) = inquiry.prepare(others)?;
-    if ready.is_empty() {
-        return Err(nobody(&silent));
-    }
+    let ready = inquiry.prepare(others)?;
+    check_answers(ready.len(), &inquiry.silent)?;
+
     let (before, start) = (inquiry.stat()?, Instant::now());
-    let told = publish(&mut inquiry, control, publishing)?;
+    let published = inquiry.publish(publishing, name)?;
     let published_in = start.elapsed();
     let (settled, reports) = (inquiry.settle()?, Instant::now());
-    let Replies { answers, silent: late } = inquiry.report(ready, &told)?;
+
+    let (own, counting) = (between(&before, &settled), ready.len());
+    let mut total = Tally { figures: own, ..Tally::default() };
+    let mut hosts = inquiry.report(ready, &published, |name, tally| {
+        total.merge(&tally);
+        Host::of_report(name, &tally, published.published)
+    })?;
     let (after, end) = (inquiry.stat()?, Instant::now());
-    silent.extend(late);
-    if answers.is_empty() {
-        return Err(nobody(&silent));
-    }
     let overhead = Overhead {
         bytes: traffic(between(&idle, &before)) + traffic(between(&settled, &after)),
         took_ms: ((start - began) + (end - reports)).as_secs_f64() * 1e3,
     };
-    let own = between(&before, &settled);
-    let names = [inquiry.info.name.clone()].into_iter().chain(answers.iter().map(|(host, ..)| host.name.clone()));
-    let names: Vec<String> = names.collect();
-    let counted = answers.iter().filter_map(|(_, reply, _)| reply.figures).fold(own, counters::sum);
-    let heard = arrivals(&answers);
+
     // Agents that miss rumors go on with their repair until they report.
-    let have_all_arrived = heard.by_node[1..].iter().all(|delivered| *delivered >= told.published);
+    let have_all_arrived = hosts.iter().all(|host| host.delivered >= Some(published.published));
     let elapsed = if have_all_arrived { published_in } else { (end - start).min(published_in + load.patience) };
+    let dropped_out = counting - hosts.len();
+    hosts.insert(0, Host::of_publisher(&inquiry.info.name, &own));
+    let load = Load { nodes: hosts.len(), ..*load };
     let measured = Measured {
-        agents: Some(names.clone()),
-        elapsed: elapsed.max(heard.last).max(load.duration),
-        cpu: Some(Duration::from_micros(counted.cpu_us)),
-        counted,
-        heard: Some(heard),
-        allocations: None,
-        hosts: Some(Hosts::new(&inquiry.info.name, &own, &told, &answers, silent, overhead)),
-        published: told,
+        agents: Some(hosts.iter().map(|host| host.name.clone()).collect()),
+        elapsed: elapsed.max(Duration::from_micros(total.figures.span_us)).max(load.duration),
+        published,
+        total,
+        by_node: hosts.iter().skip(usize::from(is_listed)).map(|host| host.delivered.unwrap_or_default()).collect(),
+        allocations: inquiry.allocations()?.zip(allocated_before).map(|(after, before)| after.saturating_sub(before)),
+        hosts: Some(Hosts { hosts, silent: inquiry.silent, overhead }),
+        dropped_out,
     };
-    drop(inquiry);
-    show.show(&Outcome::new(&Load { nodes: answers.len() + 1, ..*load }, measured))?;
-    Ok(names)
+    Ok(Outcome::new(&load, measured))
+}
+
+/// Fails if agents were asked, but none has answered.
+pub fn check_answers(answered: usize, silent: &[Silent]) -> Result<(), Failure> {
+    let Some(Silent { name, why }) = silent.first().filter(|_| answered == 0) else { return Ok(()) };
+    Err(Failure::new(Code::NotMet, format_args!("none of {} agents has reported; `{name}`: {why}", silent.len()))
+        .advise("`bruit views` shows which agents answer at all"))
 }
 
 /// Returns a random number that identifies this load test.
 fn number() -> u32 {
     use std::hash::{BuildHasher, RandomState};
     RandomState::new().hash_one(std::process::id()) as u32
-}
-
-fn nobody(silent: &[Silent]) -> Failure {
-    let first = silent.first().map_or_else(String::new, |one| format!("; `{}`: {}", one.name, one.why));
-    Failure::new(Code::NotMet, format_args!("none of {} agents has reported{first}", silent.len()))
-        .advise("`bruit views` shows which agents answer at all")
-}
-
-/// Makes the agent that `control` names publish all rumors. Shows the progress.
-fn publish(inquiry: &mut Inquiry<'_>, control: &Control, publishing: Publishing) -> Result<Published, Failure> {
-    let mut client = Client::connect(control)?;
-    client.sender()?.send(bruit_agent::protocol::line(&Request::Load(publishing)).as_bytes())?;
-    let line = Line::new("load");
-    inquiry::published(&mut client, |told| {
-        let number = |n: u64| u32::try_from(n).unwrap_or(u32::MAX);
-        line.tell(number(told.offered()), number(publishing.rumors));
-        inquiry.renew()
-    })
 }
 
 /// Returns how much the counters of an agent have grown between two of its documents.
@@ -122,19 +97,4 @@ fn between(earlier: &Stat, later: &Stat) -> Figures {
 /// Returns the bytes that an agent has sent and received.
 const fn traffic(figures: Figures) -> u64 {
     figures.sent + figures.received
-}
-
-/// Merges the reports of all agents about the rumors that have arrived.
-fn arrivals(answers: &[Answer]) -> Arrivals {
-    // The publisher comes first, and does not receive its own rumors.
-    let (mut arrivals, mut sketch) = (Arrivals { by_node: vec![0], ..Arrivals::default() }, Sketch::new());
-    for (_, reply, ages) in answers {
-        let figures = reply.figures.unwrap_or_default();
-        arrivals.by_node.push(figures.delivered);
-        arrivals.lost += figures.lost;
-        arrivals.unread += figures.unread;
-        arrivals.last = arrivals.last.max(Duration::from_micros(figures.span_us));
-        sketch.merge_encoded(ages);
-    }
-    Arrivals { ages: Ages::Sketched(Box::new(sketch)), ..arrivals }
 }

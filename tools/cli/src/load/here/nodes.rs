@@ -8,12 +8,13 @@ use bruit::seal::Key;
 use bruit::{Class, Config, Limits, Name, Order, Params, Profile};
 use bruit_agent::allocations;
 use bruit_agent::nodes::{LOOPBACK, Nodes, Setup};
-use bruit_agent::protocol::load::Figures;
-use bruit_agent::protocol::measuring::counters;
+use bruit_agent::protocol::measuring::{Figures, counters};
 use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::processor;
 
 use super::reader::GREETING;
-use super::{Load, topic};
+use super::topic;
+use crate::load::Load;
 
 /// The cluster label of these nodes. Nodes with different labels never join each other, so no other cluster gets mixed
 /// up with a load test.
@@ -61,7 +62,7 @@ pub fn get_ready(nodes: &Nodes, patience: Duration) -> Result<(), Failure> {
         node.subscribe(Some(topic()), Order::Arrival).map_err(failed)?;
     }
     for teller in nodes.iter() {
-        teller.publish(topic(), Class::Urgent, &GREETING.to_le_bytes()).map_err(failed)?;
+        teller.publish(topic(), Class::Urgent, GREETING).map_err(failed)?;
         for node in nodes.iter().filter(|node| node.id() != teller.id()) {
             let read = node.next_rumor(end.saturating_duration_since(Instant::now()));
             let Some(Delivery::Rumor(_)) = read else {
@@ -72,9 +73,14 @@ pub fn get_ready(nodes: &Nodes, patience: Duration) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the summed counters of all nodes so far.
+/// Returns the summed counters of all nodes so far, with the processor time of the whole process: of loops,
+/// publishers and readers.
 pub fn counted(nodes: &Nodes) -> Figures {
-    nodes.iter().map(|node| counters::of_node(&node.stats())).fold(Figures::default(), counters::sum)
+    let cpu_us = processor::process_time().unwrap_or_default().as_micros() as u64;
+    nodes
+        .iter()
+        .map(|node| counters::of_node(&node.stats()))
+        .fold(Figures { cpu_us, ..Figures::default() }, counters::sum)
 }
 
 fn setup(load: &Load) -> Result<Setup, Failure> {
@@ -82,7 +88,7 @@ fn setup(load: &Load) -> Result<Setup, Failure> {
         rumors: 65_536,
         rumor_bytes: 16 << 20,
         rumor_window: 65_536,
-        rumor_payload: u32::try_from(load.size).unwrap_or(u32::MAX),
+        rumor_payload: load.size,
         ..Limits::for_members(load.nodes.max(2) as u32)
     };
     let protocol = Config {
