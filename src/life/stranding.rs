@@ -19,7 +19,8 @@ pub(crate) struct Stranding {
     changes: u64,
     /// The earliest time at which another member that comes up is told at once.
     greets_from: Instant,
-    /// The last time at which this node saw half of its cluster or less, so that the others could fold without it.
+    /// Whether this node sees half of its cluster or less, so that the others could fold without it, and when it last did.
+    is_in_minority: bool,
     in_minority_at: Option<Instant>,
 }
 
@@ -51,14 +52,18 @@ impl Stranding {
         }
     }
 
-    /// Notes that this node sees half of its cluster or less.
-    pub const fn note_minority(&mut self, now: Instant) {
-        self.in_minority_at = Some(now);
+    /// Notes whether this node sees half of its cluster or less. That holds until the next call, which can be far off, since
+    /// a node that is cut off slows its probes.
+    pub const fn note_minority(&mut self, now: Instant, is_in_minority: bool) {
+        if is_in_minority || self.is_in_minority {
+            self.in_minority_at = Some(now);
+        }
+        self.is_in_minority = is_in_minority;
     }
 
     /// Whether this node has seen half of its cluster or less in the last `within`.
     pub fn was_in_minority(&self, now: Instant, within: Span) -> bool {
-        self.in_minority_at.is_some_and(|at| now.since(at) < within)
+        self.is_in_minority || self.in_minority_at.is_some_and(|at| now.since(at) < within)
     }
 
     /// Notes that a member has come up. Returns whether to tell it at once, which happens only once in each `pause`.
