@@ -6,7 +6,6 @@ mod aggregate;
 mod common;
 mod datagrams;
 mod fences;
-mod interpreter;
 mod proposals;
 mod rules;
 mod rumors;

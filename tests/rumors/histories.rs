@@ -1,7 +1,7 @@
 //! Plays random sequences of faults (histories) in which publishers crash, leave and return, and new members join. Each
 //! rumor must be delivered exactly once, and a rumor may be reported as lost only if it was.
 
-use bruit_histories::swarm::{Plan, Size, play};
+use bruit_histories::swarm::{History, Plan, Size};
 
 /// Seeds of histories that once failed for rare reasons:
 ///
@@ -18,7 +18,7 @@ const SEEDS_END: u64 = if cfg!(debug_assertions) { 20 } else { 60 };
 fn rumors_are_delivered_exactly_once() {
     for seed in (1..SEEDS_END).chain(RARE) {
         let plan = Plan::of_publishers(seed, Size::default());
-        let found = play(&plan, None).found;
+        let found = History::from(plan).play(None).found;
         assert!(found.is_empty(), "seed {seed}: {}", found[0]);
     }
 }

@@ -8,14 +8,14 @@
 //! after 0.015s
 //! ```
 //! `BRUIT_REGENERATE=1 cargo test --test virtual_clusters every_script` writes the printed lines anew. Review the
-//! difference before you commit it. The commands are listed in `tests/interpreter/mod.rs`.
+//! difference before you commit it. The commands are listed in `tools/lab/histories/src/swarm/script/mod.rs`.
 
 mod scenarios;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::interpreter::Interpreter;
+use bruit_histories::swarm::Interpreter;
 
 /// Runs all commands of a script. Returns the script with the lines that its commands have printed now.
 fn played(text: &str) -> String {

@@ -17,8 +17,9 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::{env, fs};
 
+use bruit_histories::swarm::Interpreter;
+
 use super::files_in;
-use crate::interpreter::Interpreter;
 
 /// A command, and the lines that it is expected to print.
 #[derive(Debug)]

@@ -5,9 +5,7 @@
 use bruit::DropReason;
 use bruit::wire::Kind;
 use bruit_histories::check::Promise;
-use bruit_histories::swarm::{Act, History, Report, Setup, Size, Step, run};
-
-use crate::interpreter::Interpreter;
+use bruit_histories::swarm::{History, Interpreter, Report, Setup, Size, Step, run};
 
 /// The counters and events that must occur at least once, so that the histories cover them. Commands and drop reasons
 /// are checked too, but are not listed here. Two counters of rumors are missing, because no node sends implausible
@@ -131,7 +129,7 @@ fn random_histories_break_no_rule() {
         [1..538, 1_001..1_201].map(|seeds| run(&Setup { seeds, size: Size { nodes: 8, acts: 20 } }, &|_, _| ()));
     assert!(report.failures.is_empty() && later.failures.is_empty(), "{}{}", explained(&report), explained(&later));
     report.coverage.add(&later.coverage);
-    let acts = Act::NAMES.iter().chain(Step::NAMES).map(|name| ("act", *name));
+    let acts = Step::NAMES.iter().map(|name| ("act", *name));
     let acts = acts.chain(FEATURES.iter().map(|name| ("feature", *name)));
     let acts = acts.chain(Promise::ALL.iter().map(|promise| ("promise", promise.name())));
     let lists = [("shared", SHARED), ("folder", FOLDERS), ("notice", NOTICES), ("question", QUESTIONS)];
@@ -158,12 +156,12 @@ fn printed_histories_replay_exactly() {
     for seed in 0..60 {
         let played = History::draw(seed, Size { nodes: 7, acts: 20 }).play(None);
         let mut interpreter = Interpreter::default();
-        let commands: Vec<&str> = played.script.lines().filter_map(|line| line.strip_prefix("> ")).collect();
-        for command in commands {
-            let mut printed = interpreter.run(command);
-            // A script also repeats the publications that were refused.
-            printed.retain(|line| !(command.starts_with("publish ") && line.starts_with("refused: ")));
-            assert_eq!(printed, [""; 0], "seed {seed}: nothing is wrong, and nothing else is printed");
+        let mut lines = played.script.lines().skip(1);
+        while let Some(line) = lines.next() {
+            let command = line.strip_prefix("> ").unwrap_or_else(|| panic!("seed {seed}: nothing prints {line:?}"));
+            for printed in interpreter.run(command) {
+                assert_eq!(Some(&printed[..]), lines.next(), "seed {seed}: {command}");
+            }
         }
         assert_eq!(interpreter.run("trace"), [format!("{:016x}", played.trace)], "seed {seed}\n{}", played.script);
     }

@@ -2,7 +2,7 @@
 //! while a node handles a call, because the simulation around the nodes may allocate.
 
 use bruit_histories::check::Check;
-use bruit_histories::swarm::{History, Plan, Size, play};
+use bruit_histories::swarm::{History, Plan, Size};
 
 use crate::common::allocations::tally;
 
@@ -23,7 +23,7 @@ fn fast_suspicion_never_allocates() {
     let mut counters = bruit::Counters::default();
     for history in histories.filter(|history| history.features.has_fast_suspicion()).take(5) {
         let played = history.play(Some(|| tally().allocations));
-        assert_eq!(played.found, [], "seed {}", history.setting.seed);
+        assert_eq!(played.found, [], "seed {}", history.plan.seed);
         counters += played.coverage.counters();
     }
     assert!(counters.fast_suspicions > 0 && counters.fast_false_alarms > 0 && counters.fast_pushes > 0, "{counters:?}");
@@ -33,12 +33,9 @@ fn fast_suspicion_never_allocates() {
 fn allocations_are_detected() {
     // Check the test itself: this closure is called while a node handles a call, and allocates memory. The test must
     // notice that.
-    let played = play(
-        &Plan::draw(0, Size { nodes: 3, acts: 3 }),
-        Some(|| {
-            std::hint::black_box(Box::new(1_u8));
-            tally().allocations
-        }),
-    );
+    let played = History::from(Plan::draw(0, Size { nodes: 3, acts: 3 })).play(Some(|| {
+        std::hint::black_box(Box::new(1_u8));
+        tally().allocations
+    }));
     assert!(played.found.iter().all(|violation| violation.check == Check::Allocation) && !played.found.is_empty());
 }

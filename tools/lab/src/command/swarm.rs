@@ -244,8 +244,7 @@ mod tests {
             host: None,
             what: "x".into(),
         };
-        let plan = swarm::Plan::draw(3, Size { nodes: 3, acts: 3 });
-        let shorter = Shorter { plan, violation: violation.clone(), script: "> seed 3\n".into() };
+        let shorter = Shorter { violation: violation.clone(), script: "> seed 3\n".into() };
         let text = describe(&args, &Broken { seed: 3, violation, shorter: Some(shorter) });
         let said = "seed 3: false_death at 1.500 s: x\n  replay: bruit-lab swarm --seeds 3..4 --nodes 6 --acts 7\n  \
             shortened: false_death at 1.500 s: x\n> seed 3\n";

@@ -9,9 +9,8 @@ use bruit::internals::wire::Mode;
 use bruit::{Config, Limits, Profile, Span};
 use bruit_sim::{Latency, Link};
 
-use super::act::Act;
 use super::features::Features;
-use super::plan::{Plan, Size, Timed, one_of};
+use super::plan::{Plan, Size, one_of};
 use super::scenes::Scenes;
 use super::share::Share;
 use super::stage::Load;
@@ -67,18 +66,15 @@ const CROWDED_KEYS: u32 = 48;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct History {
-    /// The nodes and their network. Its actions are not played: they are among the `steps`.
-    pub setting: Plan,
+    /// The nodes, their network, and the steps.
+    pub plan: Plan,
     /// The other features of the cluster.
     pub features: Features,
-    /// The steps with their times, earliest first. If a step waits for something, all later ones are delayed as much.
-    pub steps: Vec<(Span, Step)>,
 }
 
 impl From<Plan> for History {
-    fn from(mut plan: Plan) -> Self {
-        let steps = plan.acts.drain(..).map(|Timed { at, act }| (at, act.into())).collect();
-        Self { setting: plan, features: Features::default(), steps }
+    fn from(plan: Plan) -> Self {
+        Self { plan, features: Features::default() }
     }
 }
 
@@ -117,7 +113,7 @@ impl History {
         if is_scenes_only {
             scenes.draw_series(size.acts.clamp(3, 200).div_ceil(8));
         } else if !is_strict {
-            scenes.draw_among(plan.acts.last().map_or(Span::ZERO, |last| last.at));
+            scenes.draw_among(plan.steps.last().map_or(Span::ZERO, |(at, _)| *at));
         }
         if is_about_keys {
             scenes.draw_about_keys(scenes.end());
@@ -126,19 +122,19 @@ impl History {
             scenes.draw_about_hosts(Rng::from_seed(seed ^ HOSTS_SALT << 24));
         }
         let (steps, buried) = scenes.finish();
-        let mut history = Self { features, ..plan.into() };
+        let mut history = Self { plan, features };
         if !is_strict {
             history.describe_writes(&mut key_rng);
         }
-        history.setting.buried.extend(buried);
-        history.steps.extend(steps);
-        if history.setting.limits.state_keys == CROWDED_KEYS {
+        history.plan.buried.extend(buried);
+        history.plan.steps.extend(steps);
+        if history.plan.limits.state_keys == CROWDED_KEYS {
             history.leave_room_for_shared_keys();
         }
         history.draw_questions(&mut Rng::from_seed(!seed ^ SALT));
         history.features.draw_ages(&mut Rng::from_seed(seed ^ AGE_SALT << 32));
         if seed >= FAST_FROM_SEED {
-            history.features.draw_fast_suspicion(&mut Rng::from_seed(seed ^ FAST_SALT << 32), &history.setting);
+            history.features.draw_fast_suspicion(&mut Rng::from_seed(seed ^ FAST_SALT << 32), &history.plan);
         }
         if !is_strict {
             history.draw_single_writes(&mut Rng::from_seed(seed ^ SINGLE_WRITES_SALT));
@@ -150,47 +146,47 @@ impl History {
         if is_about_keys {
             history.draw_large_unsets(&mut Rng::from_seed(seed ^ UNSETS_SALT << 32));
         }
-        history.steps.sort_by_key(|(at, _)| *at);
+        history.plan.steps.sort_by_key(|(at, _)| *at);
         history
     }
 
     /// Returns a random time up to that of the last step, in whole milliseconds.
     pub(super) fn random_time(&self, rng: &mut Rng) -> Span {
-        let end_ms = self.steps.iter().map(|(at, _)| at.as_millis() as u32).max().unwrap_or(0);
+        let end_ms = self.plan.steps.iter().map(|(at, _)| at.as_millis() as u32).max().unwrap_or(0);
         Span::millis(rng.below(end_ms + 1).into())
     }
 
     /// Lets up to three nodes write a new shared key each, which must survive the other steps.
     fn draw_single_writes(&mut self, rng: &mut Rng) {
         for _ in 0..rng.below(4) {
-            self.steps.push((self.random_time(rng), Step::Fill(rng.below(self.setting.nodes), 1)));
+            self.plan.steps.push((self.random_time(rng), Step::Fill(rng.below(self.plan.nodes), 1)));
         }
     }
 
     /// Sometimes ends the history with a scene about attributes.
     fn draw_attributes(&mut self, mut rng: Rng) {
-        let end = self.steps.iter().map(|(at, _)| *at).max().unwrap_or(Span::ZERO);
+        let end = self.plan.steps.iter().map(|(at, _)| *at).max().unwrap_or(Span::ZERO);
         if rng.below(MISSED_WRITE_ONE_IN) == 0 {
-            self.steps.extend(Scenes::new(rng, &self.setting, &self.features).missed_write(end));
+            self.plan.steps.extend(Scenes::new(rng, &self.plan, &self.features).missed_write(end));
         } else if rng.below(MANY_GENERATIONS_ONE_IN) == 0 {
-            self.steps.extend(Scenes::new(rng, &self.setting, &self.features).many_generations(end));
+            self.plan.steps.extend(Scenes::new(rng, &self.plan, &self.features).many_generations(end));
         } else if rng.below(OVERWRITES_ONE_IN) == 0 {
-            self.steps.extend(Scenes::new(rng, &self.setting, &self.features).crash_amid_overwrites(end));
-        } else if rng.below(STEADY_WRITES_ONE_IN) == 0 && self.setting.limits.state_keys > CROWDED_KEYS {
-            self.steps.extend(Scenes::new(rng, &self.setting, &self.features).amid_steady_writes(end));
+            self.plan.steps.extend(Scenes::new(rng, &self.plan, &self.features).crash_amid_overwrites(end));
+        } else if rng.below(STEADY_WRITES_ONE_IN) == 0 && self.plan.limits.state_keys > CROWDED_KEYS {
+            self.plan.steps.extend(Scenes::new(rng, &self.plan, &self.features).amid_steady_writes(end));
         }
     }
 
     /// Puts a read error before some of the restarts of hosts with data folders.
     fn draw_read_errors(&mut self, rng: &mut Rng) {
-        for (at, step) in core::mem::take(&mut self.steps) {
-            if let Step::Act(Act::Restart(host, _)) | Step::Roll(host) = step
+        for (at, step) in core::mem::take(&mut self.plan.steps) {
+            if let Step::Restart(host, _) | Step::Roll(host) = step
                 && self.features.build_of(host).has_folder()
                 && rng.below(READ_ERROR_ONE_IN) == 0
             {
-                self.steps.push((at, Step::ReadError(host, rng.below(2) == 0)));
+                self.plan.steps.push((at, Step::ReadError(host, rng.below(2) == 0)));
             }
-            self.steps.push((at, step));
+            self.plan.steps.push((at, step));
         }
     }
 
@@ -208,7 +204,7 @@ impl History {
         scenes.draw_small_sides();
         let (mut steps, buried) = scenes.finish();
         steps.sort_by_key(|(at, _)| *at);
-        Self { setting: Plan { buried, ..plan }, features, steps }
+        Self { plan: Plan { steps, buried, ..plan }, features }
     }
 
     /// Draws a history in which shared keys come and go in small stores, or in which these overflow.
@@ -234,7 +230,7 @@ impl History {
         plan.buried.extend(
             steps.iter().filter_map(|(_, step)| if let Step::Job(host, _) = step { Some(*host) } else { None }),
         );
-        Self { setting: plan, features, steps }
+        Self { plan: Plan { steps, ..plan }, features }
     }
 
     /// Sometimes lets a few nodes ask questions while the other steps happen, and for a while after them.
@@ -242,26 +238,25 @@ impl History {
         if rng.below(QUESTIONS_ONE_IN) > 0 {
             return;
         }
-        let end_ms = self.steps.iter().map(|(at, _)| at.as_millis() as u32).max().unwrap_or(0) + 1;
+        let end_ms = self.plan.steps.iter().map(|(at, _)| at.as_millis() as u32).max().unwrap_or(0) + 1;
         for _ in 0..2 + rng.below(3) {
             let begin_ms = rng.below(end_ms);
             let every_ms = one_of(rng, &[100, 1_000, 1_000 + (end_ms - begin_ms) / 20]);
-            let traffic =
-                Step::Traffic(rng.below(self.setting.nodes), Load::Questions, Span::millis(every_ms.into()), 25);
-            self.steps.push((Span::millis(begin_ms.into()), traffic));
+            let traffic = Step::Traffic(rng.below(self.plan.nodes), Load::Questions, Span::millis(every_ms.into()), 25);
+            self.plan.steps.push((Span::millis(begin_ms.into()), traffic));
         }
     }
 
     /// Returns whether nodes ask questions in this history.
     #[must_use]
     pub fn has_questions(&self) -> bool {
-        self.steps.iter().any(|(_, step)| matches!(step, Step::Traffic(_, Load::Questions, ..)))
+        self.plan.steps.iter().any(|(_, step)| matches!(step, Step::Traffic(_, Load::Questions, ..)))
     }
 
     /// Replaces the writes of shared keys by ones that the oracle can tell apart.
     fn describe_writes(&mut self, rng: &mut Rng) {
-        for (_, step) in &mut self.steps {
-            if let Step::Act(Act::WriteShared(host, class, rule, key, deed)) = *step {
+        for (_, step) in &mut self.plan.steps {
+            if let Step::WriteShared(host, class, rule, key, deed) = *step {
                 *step = Step::Share(host, Share::draw(rng, class, (rule, key), deed));
             }
         }
@@ -269,8 +264,8 @@ impl History {
 
     /// Shortens the series of other keys, which would fill a small store for good.
     fn leave_room_for_shared_keys(&mut self) {
-        for (_, step) in &mut self.steps {
-            if let Step::Act(Act::Write(.., count)) = step {
+        for (_, step) in &mut self.plan.steps {
+            if let Step::Write(.., count) = step {
                 *count = 1;
             } else if let Step::Fill(_, count) = step {
                 *count = 1;
@@ -278,29 +273,19 @@ impl History {
         }
     }
 
-    /// Returns the plan with those steps that are [actions](Act).
-    #[must_use]
-    pub fn plan(&self) -> Plan {
-        let act = |(at, step): &(Span, Step)| {
-            if let Step::Act(act) = step { Some(Timed { at: *at, act: *act }) } else { None }
-        };
-        Plan { acts: self.steps.iter().filter_map(act).collect(), ..self.setting.clone() }
-    }
-
     /// Returns whether the stricter rules for [undisturbed](Plan::is_undisturbed) plans apply.
     pub(super) fn is_undisturbed(&self) -> bool {
-        self.is_only_a_plan() && self.plan().is_undisturbed()
+        self.has_topology_of_plan() && self.plan.is_undisturbed()
     }
 
     /// Returns whether the stricter rules for [orderly](Plan::is_orderly) plans apply.
     pub(super) fn is_orderly(&self) -> bool {
-        self.is_only_a_plan() && self.plan().is_orderly()
+        self.has_topology_of_plan() && self.plan.is_orderly()
     }
 
-    /// Returns whether the zones, the seeds and the faults are those of the plan.
-    fn is_only_a_plan(&self) -> bool {
-        let is_harmless = |(_, step): &(Span, Step)| matches!(step, Step::Act(_) | Step::Traffic(..));
-        self.features.zones.is_empty() && self.features.seeds.is_none() && self.steps.iter().all(is_harmless)
+    /// Returns whether the zones and the seeds are those of the plan.
+    fn has_topology_of_plan(&self) -> bool {
+        self.features.zones.is_empty() && self.features.seeds.is_none()
     }
 }
 
@@ -339,7 +324,7 @@ fn healthy_cluster(rng: &mut Rng, seed: u64, size: Size) -> Plan {
         within: Link { latency, loss_permille: one_of(rng, &[0, 0, 0, 20]), ..Link::default() },
         between: Latency::Uniform(Span::from(config.ack_ceiling) / 20, Span::from(config.ack_ceiling) / 16),
         config,
-        acts: Vec::new(),
+        steps: Vec::new(),
         buried: BTreeSet::new(),
         modes: vec![Mode::PushPull],
     }
@@ -355,15 +340,9 @@ mod tests {
         for seed in 600..1_200 {
             let history = History::draw(seed, Size::default());
             assert_eq!(history, History::draw(seed, Size::default()));
-            assert!(history.steps.is_sorted_by_key(|(at, _)| *at) && history.setting.acts.is_empty(), "seed {seed}");
-            kinds.extend(history.steps.iter().map(|(_, step)| step.name()));
+            assert!(history.plan.steps.is_sorted_by_key(|(at, _)| *at), "seed {seed}");
+            kinds.extend(history.plan.steps.iter().map(|(_, step)| step.name()));
         }
-        assert_eq!(kinds, Act::NAMES.iter().chain(Step::NAMES).copied().collect());
-    }
-
-    #[test]
-    fn a_plan_survives_as_a_history() {
-        let plan = Plan::draw(1, Size::default());
-        assert_eq!(History::from(plan.clone()).plan(), plan);
+        assert_eq!(kinds, Step::NAMES.iter().copied().collect());
     }
 }

@@ -19,12 +19,12 @@ impl History {
         if rng.below(ONE_IN) > 0 {
             return;
         }
-        self.setting.limits.state_value = SHORT_VALUES;
+        self.plan.limits.state_value = SHORT_VALUES;
         let of_parts = [MergeRule::Counter, MergeRule::Set, MergeRule::Set, MergeRule::Max];
         let mut rules: Vec<_> = (0..=rng.below(3)).map(|_| one_of(rng, &of_parts)).collect();
         rules.push(one_of(rng, &[MergeRule::Conflict, MergeRule::Conflict, MergeRule::Latest]));
         for rule in rules {
-            let (key, nodes, began) = (rng.below(2) as u8, self.setting.nodes, self.random_time(rng));
+            let (key, nodes, began) = (rng.below(2) as u8, self.plan.nodes, self.random_time(rng));
             let mut write = |rng: &mut Rng, at: Span, host: u32, is_unset: bool| {
                 let deed = match rule {
                     _ if is_unset => SharedDeed::Unset,
@@ -32,7 +32,7 @@ impl History {
                     MergeRule::Set => SharedDeed::Insert(rng.below(3) as u8),
                     _ => SharedDeed::Set(rng.below(4) as u16),
                 };
-                self.steps.push((at, Step::Share(host, Share::draw(rng, Class::Urgent, (rule, key), deed))));
+                self.plan.steps.push((at, Step::Share(host, Share::draw(rng, Class::Urgent, (rule, key), deed))));
             };
             (0..nodes).for_each(|host| write(rng, began, host, false));
             let mut at = began + Span::millis(one_of(rng, &[5, 50, 2_000]));

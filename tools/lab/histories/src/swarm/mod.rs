@@ -5,7 +5,7 @@
 //! the names of others, publish rumors, write keys and receive forged datagrams.
 //!
 //! A [`History`] adds the [`Features`] of the cluster to a plan: zones, encryption, voters, several event loops and fast
-//! suspicion. It also has background traffic, and [`Step`]s of operators, such as rolling restarts. The
+//! suspicion. It also has background traffic, and further [`Step`]s of operators, such as rolling restarts. The
 //! search plays histories.
 //!
 //! Some rules of [`check`](crate::check) must always hold, and are checked after each step. After the last action, all
@@ -16,8 +16,8 @@
 //! This follows the idea of swarm testing (Groce et al., ISSTA 2012). A plan draws not only its actions, but also which
 //! kinds of them are frequent. So a common fault does not hide a rare one in every plan.
 
-mod act;
 mod churn;
+mod deed;
 mod features;
 mod forge;
 mod history;
@@ -36,15 +36,15 @@ mod stage;
 mod step;
 mod tiny_limits;
 
-pub use act::{Act, Deed, SharedDeed, value_of, value_within};
 pub use churn::Chore;
+pub use deed::{Deed, SharedDeed};
 pub use features::Features;
 pub use forge::{NOBODY as JUNK_FROM, junk};
 pub use history::History;
-pub use plan::{Plan, Size, Timed};
-pub use play::{Played, play};
+pub use plan::{Plan, Size};
+pub use play::Played;
+pub use script::Interpreter;
 pub use share::Share;
-pub use shrink::shorter;
 pub use stage::{Load, Stage, VOTER_TAG, tagged_voters};
 pub use step::{Step, Ways};
 
@@ -84,8 +84,6 @@ pub struct Failure {
 /// A shortened plan.
 #[derive(Clone, Debug)]
 pub struct Shorter {
-    /// The actions of the shortened history. Its other steps and its features are only in the script.
-    pub plan: Plan,
     /// The first rule that the cluster breaks with the shortened plan.
     pub violation: Violation,
     /// The run of the shortened plan as a script, which can be added to `tests/scenarios` as a test.
@@ -144,5 +142,5 @@ fn shorten(seed: u64, size: Size, violation: &Violation) -> Option<Shorter> {
     let history = History::draw(seed, size).shorter(violation, PLAYS_MAX);
     let played = history.play(None);
     let violation = played.found.into_iter().find(|found| found.rule() == violation.rule())?;
-    Some(Shorter { plan: history.plan(), violation, script: played.script })
+    Some(Shorter { violation, script: played.script })
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bruit::{MergeRule, Node};
 
-use super::act::SharedDeed;
+use super::deed::SharedDeed;
 use crate::check::oracle::Value;
 
 /// The value that each shared key must have at every member.

@@ -8,7 +8,8 @@ use bruit::internals::wire::Mode;
 use bruit::{Class, Config, ConfigError, DropReason, Limits, MergeRule, Params, Profile, Span};
 use bruit_sim::{Death, Latency, Link};
 
-use super::act::{Act, Deed, SharedDeed};
+use super::deed::{Deed, SharedDeed};
+use super::step::Step;
 
 /// The number of seed nodes, through which all other nodes join. Seed nodes never change their address, no other
 /// process takes their names, and all of them run at the end of each plan. Otherwise two groups of nodes might know no
@@ -40,15 +41,6 @@ impl Default for Size {
     }
 }
 
-/// An action and its time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timed {
-    /// The virtual time since the beginning of the simulation.
-    pub at: Span,
-    /// The action.
-    pub act: Act,
-}
-
 /// A test plan: the parameters of the nodes, their network, and the actions to perform.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
@@ -71,8 +63,8 @@ pub struct Plan {
     pub within: Link,
     /// The latency between zones.
     pub between: Latency,
-    /// The actions, earliest first.
-    pub acts: Vec<Timed>,
+    /// The steps with their times, earliest first. If a step waits for something, all later ones are delayed as much.
+    pub steps: Vec<(Span, Step)>,
     /// The numbers of the nodes that may stay down: if they are down after the last action, they are not started again.
     pub buried: BTreeSet<u32>,
     /// The modes in which nodes spread state (push, pull or both), assigned to the nodes in turn. There is at least
@@ -131,14 +123,8 @@ impl Plan {
     /// Returns the number of hosts at the end of the plan, if no action is skipped.
     #[must_use]
     pub fn hosts(&self) -> u32 {
-        let new = |timed: &&Timed| matches!(timed.act, Act::Join(_) | Act::Namesake(..));
-        self.nodes + self.acts.iter().filter(new).count() as u32
-    }
-
-    /// Returns how often hosts restart at a new address, if no action is skipped.
-    #[must_use]
-    pub fn further_addresses(&self) -> u32 {
-        self.acts.iter().filter(|timed| matches!(timed.act, Act::Restart(_, Some(_)))).count() as u32
+        let joins = self.steps.iter().filter(|(_, step)| matches!(step, Step::Join(_) | Step::Namesake(..)));
+        self.nodes + joins.count() as u32
     }
 }
 
@@ -186,7 +172,7 @@ impl PlanDraft {
         let count = 3 + self.below(size.acts - 2);
         self.many_writes = self.below(3) == 0;
         self.many_separations = self.below(4) == 0;
-        let acts = self.draw_acts(nodes, count);
+        let steps = self.draw_acts(nodes, count);
         let mut buried: BTreeSet<u32> = (SEEDS..nodes + self.joins).filter(|_| self.rng.below(4) == 0).collect();
         // If a node with the name of another one stays down at the end, the other one stays down too.
         buried.extend(
@@ -194,7 +180,7 @@ impl PlanDraft {
         );
         let between = Latency::Uniform(ceiling / 20, ceiling / 8);
         let modes = self.draw_modes();
-        Plan { seed, profile, config, limits, nodes, zones, cold, within, between, acts, buried, modes }
+        Plan { seed, profile, config, limits, nodes, zones, cold, within, between, steps, buried, modes }
     }
 
     /// Returns the modes in which the nodes spread state. In half of the plans all nodes have the same mode, usually
@@ -274,13 +260,13 @@ impl PlanDraft {
     }
 
     /// Returns `count` actions with their times, and further actions that happen at the same time as one of these.
-    fn draw_acts(&mut self, nodes: u32, count: u32) -> Vec<Timed> {
+    fn draw_acts(&mut self, nodes: u32, count: u32) -> Vec<(Span, Step)> {
         let mut at = Span::millis(u64::from(self.below(5_000)));
         let mut acts = Vec::new();
         for _ in 0..count {
             let act = self.draw_act(nodes);
-            acts.push(Timed { at, act });
-            acts.extend(self.simultaneous_acts(nodes, act).into_iter().map(|act| Timed { at, act }));
+            acts.push((at, act));
+            acts.extend(self.simultaneous_acts(nodes, act).into_iter().map(|act| (at, act)));
             // Some pauses between actions are so long that the other members forget an absent member, and also which
             // keys were removed during its absence.
             let long = act.can_hide_nodes() && self.below(4) == 0;
@@ -291,25 +277,26 @@ impl PlanDraft {
     }
 
     /// Returns further actions that happen at the same time as `act`.
-    fn simultaneous_acts(&mut self, nodes: u32, act: Act) -> Vec<Act> {
+    fn simultaneous_acts(&mut self, nodes: u32, act: Step) -> Vec<Step> {
         match act {
-            Act::WriteShared(_, class, rule, key, _) if self.below(2) == 0 => {
+            Step::WriteShared(_, class, rule, key, _) if self.below(2) == 0 => {
                 let (other, deed) = (self.draw_host(nodes), SharedDeed::draw(&mut self.rng, rule));
-                vec![Act::WriteShared(other, class, rule, key, deed)]
+                vec![Step::WriteShared(other, class, rule, key, deed)]
             }
             // Also restart the node that had the name first, so that two processes with one name join at the same time.
             // They get the same generation if neither of them meets a member that knows the other.
-            Act::Namesake(new, of) if self.many_separations => {
+            Step::Namesake(new, of) if self.many_separations => {
                 self.namesakes.push((new, of));
-                vec![Act::Crash(of, Death::Refusing), Act::Restart(of, None)]
+                vec![Step::Crash(of, Death::Refusing), Step::Restart(of, None)]
             }
-            Act::Write(host, class, deed, first, count) => {
-                let action =
-                    self.namesake_of(host).map(|other| Act::Write(other, class, deed.with_other_value(), first, count));
+            Step::Write(host, class, deed, first, count) => {
+                let action = self
+                    .namesake_of(host)
+                    .map(|other| Step::Write(other, class, deed.with_other_value(), first, count));
                 action.into_iter().collect()
             }
-            Act::Crash(host, death) => {
-                self.namesake_of(host).map(|other| Act::Crash(other, death)).into_iter().collect()
+            Step::Crash(host, death) => {
+                self.namesake_of(host).map(|other| Step::Crash(other, death)).into_iter().collect()
             }
             _ => Vec::new(),
         }
@@ -369,7 +356,7 @@ impl PlanDraft {
     }
 
     /// Returns a random action.
-    fn draw_act(&mut self, nodes: u32) -> Act {
+    fn draw_act(&mut self, nodes: u32) -> Step {
         if self.many_separations && self.below(4) == 0 {
             return self.draw_separation(nodes);
         }
@@ -377,48 +364,48 @@ impl PlanDraft {
             return if self.below(2) == 0 { self.draw_write(nodes) } else { self.draw_shared_write(nodes) };
         }
         match self.below(48) {
-            0..4 => Act::Crash(self.draw_leaver(nodes), self.one_of(&[Death::Silent, Death::Refusing])),
+            0..4 => Step::Crash(self.draw_leaver(nodes), self.one_of(&[Death::Silent, Death::Refusing])),
             4..8 => {
                 let host = self.take_from(|draft| &mut draft.down, nodes);
-                Act::Restart(host, self.draw_new_address(host))
+                Step::Restart(host, self.draw_new_address(host))
             }
-            8 | 9 => Act::Pause(self.draw_hindered(nodes)),
-            11 => Act::Throttle(self.draw_hindered(nodes), Span::millis(self.one_of(&[10, 20, 50]))),
-            10 => Act::Starve(self.draw_hindered(nodes), Span::millis(self.one_of(&[50, 300, 2_000]))),
-            12 | 13 => Act::Resume(self.take_from(|draft| &mut draft.hindered, nodes)),
-            14 | 15 => Act::Cut(self.draw_host(nodes), self.draw_host(nodes)),
-            16 => Act::Partition(self.rng.next_u64()),
-            17 | 18 => Act::Heal,
-            19 => Act::Loss(self.one_of(&[0, 50, 300, 900])),
-            20 => Act::Mtu(self.one_of(&[None, Some(600), Some(1_228)])),
-            21 => Act::Cable(self.draw_host(nodes), self.one_of(&[None, Some(500), Some(20_000)])),
-            22 | 23 => Act::Leave(self.draw_leaver(nodes)),
-            24 | 25 | 46.. => Act::Remove(self.draw_host(nodes), self.draw_absent(nodes)),
-            26 => Act::Join(self.add_host(nodes)),
+            8 | 9 => Step::Pause(self.draw_hindered(nodes)),
+            11 => Step::Throttle(self.draw_hindered(nodes), Span::millis(self.one_of(&[10, 20, 50]))),
+            10 => Step::Starve(self.draw_hindered(nodes), Span::millis(self.one_of(&[50, 300, 2_000]))),
+            12 | 13 => Step::Resume(self.take_from(|draft| &mut draft.hindered, nodes)),
+            14 | 15 => Step::Cut(self.draw_host(nodes), self.draw_host(nodes)),
+            16 => Step::Partition(self.rng.next_u64()),
+            17 | 18 => Step::Heal,
+            19 => Step::Loss(self.one_of(&[0, 50, 300, 900])),
+            20 => Step::Mtu(self.one_of(&[None, Some(600), Some(1_228)])),
+            21 => Step::Cable(self.draw_host(nodes), self.one_of(&[None, Some(500), Some(20_000)])),
+            22 | 23 => Step::Leave(self.draw_leaver(nodes)),
+            24 | 25 | 46.. => Step::Remove(self.draw_host(nodes), self.draw_absent(nodes)),
+            26 => Step::Join(self.add_host(nodes)),
             27 | 28 => self.draw_namesake(nodes),
-            29 => Act::WallClock(self.draw_host(nodes), self.one_of(&[-315_360_000, -3_600, 3_600, 315_360_000])),
+            29 => Step::WallClock(self.draw_host(nodes), self.one_of(&[-315_360_000, -3_600, 3_600, 315_360_000])),
             38..42 => self.draw_write(nodes),
             42..46 => self.draw_shared_write(nodes),
-            32..38 => Act::Publish(self.draw_host(nodes), self.one_of(Class::ALL), self.one_of(&[1, 1, 3, 20, 100])),
-            30 | 31 => Act::Junk(self.draw_host(nodes), self.one_of(DropReason::ALL)),
+            32..38 => Step::Publish(self.draw_host(nodes), self.one_of(Class::ALL), self.one_of(&[1, 1, 3, 20, 100])),
+            30 | 31 => Step::Junk(self.draw_host(nodes), self.one_of(DropReason::ALL)),
         }
     }
 
     /// Returns an action that separates nodes, reunites them, or starts a node with the name of another one. While the
     /// cluster is partitioned, two members can have the same name.
-    fn draw_separation(&mut self, nodes: u32) -> Act {
+    fn draw_separation(&mut self, nodes: u32) -> Step {
         match self.below(6) {
-            0 | 1 => Act::Partition(self.rng.next_u64()),
-            2 => Act::Heal,
+            0 | 1 => Step::Partition(self.rng.next_u64()),
+            2 => Step::Heal,
             3 => self.draw_namesake(nodes),
-            4 => Act::Pause(self.draw_hindered(nodes)),
-            _ => Act::Resume(self.take_from(|draft| &mut draft.hindered, nodes)),
+            4 => Step::Pause(self.draw_hindered(nodes)),
+            _ => Step::Resume(self.take_from(|draft| &mut draft.hindered, nodes)),
         }
     }
 
     /// Returns an action in which a node writes some of its own keys. There are few keys, so each is written
     /// repeatedly.
-    fn draw_write(&mut self, nodes: u32) -> Act {
+    fn draw_write(&mut self, nodes: u32) -> Step {
         let number = self.rng.next_u64() as u16;
         let lease = Span::secs(self.one_of(&[1, 10, LEASE_MAX_S]));
         let deed = self.one_of(&[
@@ -432,14 +419,14 @@ impl PlanDraft {
         let (first, count) = (self.below(6) as u8, self.one_of(&[1, 1, 3, 20]));
         let host = self.draw_writer(nodes);
         self.last_writer = Some(host);
-        Act::Write(host, self.one_of(Class::ALL), deed, first, count)
+        Step::Write(host, self.one_of(Class::ALL), deed, first, count)
     }
 
     /// Returns an action in which a node writes a shared key.
-    fn draw_shared_write(&mut self, nodes: u32) -> Act {
+    fn draw_shared_write(&mut self, nodes: u32) -> Step {
         let rule = self.one_of(MergeRule::ALL);
         let deed = SharedDeed::draw(&mut self.rng, rule);
-        Act::WriteShared(self.draw_host(nodes), self.one_of(Class::ALL), rule, self.below(2) as u8, deed)
+        Step::WriteShared(self.draw_host(nodes), self.one_of(Class::ALL), rule, self.below(2) as u8, deed)
     }
 
     /// Returns a node that other members may consider dead: the last one that has crashed or left, if there is one.
@@ -449,9 +436,9 @@ impl PlanDraft {
     }
 
     /// Returns an action by which a new node joins with the name of an existing one.
-    fn draw_namesake(&mut self, nodes: u32) -> Act {
+    fn draw_namesake(&mut self, nodes: u32) -> Step {
         let of = SEEDS + self.below(nodes - SEEDS);
-        Act::Namesake(self.add_host(nodes), of)
+        Step::Namesake(self.add_host(nodes), of)
     }
 
     /// Returns the number of a new address for a node that restarts; `None` if it keeps its address.
@@ -472,11 +459,11 @@ mod tests {
         for seed in 0..300 {
             let plan = Plan::draw(seed, Size::default());
             assert!(plan.params(0).is_ok(), "seed {seed}: {:?}", plan.params(0).err());
-            assert!((3..=12).contains(&plan.nodes) && (3..=75).contains(&plan.acts.len()));
-            assert!(plan.acts.is_sorted_by_key(|timed| timed.at), "seed {seed}");
+            assert!((3..=12).contains(&plan.nodes) && (3..=75).contains(&plan.steps.len()));
+            assert!(plan.steps.is_sorted_by_key(|(at, _)| *at), "seed {seed}");
             assert_eq!(plan, Plan::draw(seed, Size::default()));
-            kinds.extend(plan.acts.iter().map(|timed| timed.act.name()));
+            kinds.extend(plan.steps.iter().map(|(_, step)| step.name()));
         }
-        assert_eq!(kinds, BTreeSet::from(Act::NAMES));
+        assert_eq!(kinds, Step::NAMES.iter().copied().take_while(|name| *name != "traffic").collect());
     }
 }

@@ -13,8 +13,8 @@ use bruit::internals::wire::Mode;
 use bruit::{Class, Config, Limits, Profile, RumorStart, Span};
 use bruit_sim::{Death, Latency, Link};
 
-use super::act::Act;
-use super::plan::{Plan, Size, Timed, one_of};
+use super::plan::{Plan, Size, one_of};
+use super::step::Step;
 
 /// The number of the host through which all others join. It never goes down.
 const SEED: u32 = 0;
@@ -46,7 +46,7 @@ impl Plan {
             rumor_window: if small { 64 } else { 4_096 },
             ..Limits::for_members(64)
         };
-        let acts = PublisherDraft { rng, hosts: nodes, last_publisher: None, down: Vec::new() }
+        let steps = PublisherDraft { rng, hosts: nodes, last_publisher: None, down: Vec::new() }
             .draw_acts(config.rumor_retention, count);
         Self {
             seed,
@@ -58,7 +58,7 @@ impl Plan {
             cold: false,
             within,
             between: within.latency,
-            acts,
+            steps,
             buried: BTreeSet::new(),
             modes: vec![Mode::PushPull],
         }
@@ -68,12 +68,12 @@ impl Plan {
     /// goes down.
     #[must_use]
     pub fn is_undisturbed(&self) -> bool {
-        let disturbs = |act: &Act| match act {
-            Act::Crash(host, _) | Act::Restart(host, _) | Act::Leave(host) => *host == SEED,
-            Act::Join(_) | Act::Publish(..) => false,
+        let disturbs = |act: &Step| match act {
+            Step::Crash(host, _) | Step::Restart(host, _) | Step::Leave(host) => *host == SEED,
+            Step::Join(_) | Step::Publish(..) | Step::Traffic(..) => false,
             _ => true,
         };
-        self.zones == 1 && !self.cold && !self.acts.iter().any(|timed| disturbs(&timed.act))
+        self.zones == 1 && !self.cold && !self.steps.iter().any(|(_, step)| disturbs(step))
     }
 }
 
@@ -90,45 +90,45 @@ struct PublisherDraft {
 
 impl PublisherDraft {
     /// Returns `count` actions with their times. `retention` is the time for which nodes keep a rumor.
-    fn draw_acts(mut self, retention: Duration, count: u32) -> Vec<Timed> {
+    fn draw_acts(mut self, retention: Duration, count: u32) -> Vec<(Span, Step)> {
         let mut at = Span::secs(1);
         let mut acts = Vec::new();
         for _ in 0..count {
-            acts.push(Timed { at, act: self.draw_act() });
+            acts.push((at, self.draw_act()));
             at = at + Span::from(retention).permille(one_of(&mut self.rng, &PAUSES));
         }
         acts
     }
 
     /// Returns a random action.
-    fn draw_act(&mut self) -> Act {
+    fn draw_act(&mut self) -> Step {
         match self.rng.below(10) {
             0 | 1 => self.draw_departure(),
             2 | 3 if !self.down.is_empty() => {
                 let nth = self.rng.below(self.down.len() as u32) as usize;
-                Act::Restart(self.down.swap_remove(nth), None)
+                Step::Restart(self.down.swap_remove(nth), None)
             }
             4 | 5 if self.hosts < 40 => {
                 self.hosts += 1;
-                Act::Join(self.hosts - 1)
+                Step::Join(self.hosts - 1)
             }
             _ => {
                 let host = self.rng.below(self.hosts);
                 self.last_publisher = Some(host);
-                Act::Publish(host, one_of(&mut self.rng, Class::ALL), one_of(&mut self.rng, &[1, 2, 3, 20, 100]))
+                Step::Publish(host, one_of(&mut self.rng, Class::ALL), one_of(&mut self.rng, &[1, 2, 3, 20, 100]))
             }
         }
     }
 
     /// Returns an action by which a host crashes or leaves. It is usually the host that published last.
-    fn draw_departure(&mut self) -> Act {
+    fn draw_departure(&mut self) -> Step {
         let any = SEED + 1 + self.rng.below(self.hosts - 1);
         let host = self.last_publisher.take().filter(|host| *host != SEED).unwrap_or(any);
         self.down.push(host);
         match self.rng.below(4) {
-            0 => Act::Crash(host, Death::Silent),
-            1 => Act::Crash(host, Death::Refusing),
-            _ => Act::Leave(host),
+            0 => Step::Crash(host, Death::Silent),
+            1 => Step::Crash(host, Death::Refusing),
+            _ => Step::Leave(host),
         }
     }
 }
@@ -143,7 +143,7 @@ mod tests {
         for seed in 0..100 {
             let plan = Plan::of_publishers(seed, Size::default());
             assert!(plan.is_undisturbed() && plan.params(0).is_ok(), "seed {seed}");
-            kinds.extend(plan.acts.iter().map(|timed| timed.act.name()));
+            kinds.extend(plan.steps.iter().map(|(_, step)| step.name()));
         }
         assert_eq!(kinds, BTreeSet::from(["crash", "join", "leave", "publish", "restart"]));
     }

@@ -12,8 +12,9 @@ use bruit::internals::wire::Mode;
 use bruit::{Class, Config, Limits, MergeRule, Profile, Span};
 use bruit_sim::{Death, Latency, Link};
 
-use super::act::{Act, Deed, SharedDeed};
-use super::plan::{Plan, SEEDS, Size, Timed, one_of};
+use super::deed::{Deed, SharedDeed};
+use super::plan::{Plan, SEEDS, Size, one_of};
+use super::step::Step;
 
 /// The number of probe intervals in which a write reaches all members, and a new process gets all keys.
 const CALM_INTERVALS: u32 = 10;
@@ -50,7 +51,7 @@ impl Plan {
             cold: false,
             within,
             between: latency,
-            acts: draft.acts,
+            steps: draft.acts,
             buried: draft.away,
             modes: vec![Mode::PushPull],
         }
@@ -62,20 +63,21 @@ impl Plan {
         let calm = calm_time(&self.config);
         // `may_act` is the earliest time for the next action.
         let (mut seeds_down, mut may_act) = (BTreeSet::new(), calm);
-        let is_orderly = |&Timed { at, act }: &Timed| {
+        let is_orderly = |&(at, step): &(Span, Step)| {
             let is_in_time = at >= may_act;
-            match act {
-                Act::Crash(host, _) | Act::Leave(host) => seeds_down.extend((host < SEEDS).then_some(host)),
-                Act::Restart(host, None) | Act::Join(host) => {
+            match step {
+                Step::Crash(host, _) | Step::Leave(host) => seeds_down.extend((host < SEEDS).then_some(host)),
+                Step::Restart(host, None) | Step::Join(host) => {
                     seeds_down.remove(&host);
                     may_act = at + calm;
                 }
-                Act::Write(..) | Act::WriteShared(..) => may_act = at + calm,
+                Step::Write(..) | Step::WriteShared(..) => may_act = at + calm,
+                Step::Traffic(..) => return true,
                 _ => return false,
             }
             is_in_time && seeds_down.len() < SEEDS as usize
         };
-        self.zones == 1 && !self.cold && self.within.loss_permille <= 20 && self.acts.iter().all(is_orderly)
+        self.zones == 1 && !self.cold && self.within.loss_permille <= 20 && self.steps.iter().all(is_orderly)
     }
 }
 
@@ -93,7 +95,7 @@ struct ReplacementDraft {
     rule: MergeRule,
     /// The time of the next action.
     at: Span,
-    acts: Vec<Timed>,
+    acts: Vec<(Span, Step)>,
     /// The number of hosts so far.
     hosts: u32,
     /// The hosts whose processes have ended and have not been started again. No seed node is among them.
@@ -105,7 +107,7 @@ impl ReplacementDraft {
     fn draw_step(&mut self) {
         let host = self.rng.below(self.hosts);
         if self.away.remove(&host) {
-            self.add(Act::Restart(host, None), self.calm);
+            self.add(Step::Restart(host, None), self.calm);
             self.draw_write(host);
             return;
         }
@@ -118,7 +120,7 @@ impl ReplacementDraft {
             3 | 4 => self.replace_all(),
             5 if self.hosts < HOSTS_MAX => {
                 self.hosts += 1;
-                self.add(Act::Join(self.hosts - 1), self.calm);
+                self.add(Step::Join(self.hosts - 1), self.calm);
             }
             _ => self.draw_write(host),
         }
@@ -129,14 +131,14 @@ impl ReplacementDraft {
         for host in 0..self.hosts {
             if !self.away.contains(&host) {
                 self.draw_end(host);
-                self.add(Act::Restart(host, None), self.calm);
+                self.add(Step::Restart(host, None), self.calm);
             }
         }
     }
 
     /// Lets a process crash or leave.
     fn draw_end(&mut self, host: u32) {
-        let ends = [Act::Crash(host, Death::Silent), Act::Crash(host, Death::Refusing), Act::Leave(host)];
+        let ends = [Step::Crash(host, Death::Silent), Step::Crash(host, Death::Refusing), Step::Leave(host)];
         let (act, pause) = (one_of(&mut self.rng, &ends), one_of(&mut self.rng, &PAUSES));
         self.add(act, self.calm.permille(pause));
     }
@@ -146,17 +148,17 @@ impl ReplacementDraft {
         let (number, class) = (self.rng.next_u64() as u16, one_of(&mut self.rng, Class::ALL));
         let act = if self.rng.below(6) == 0 {
             let deed = one_of(&mut self.rng, &[Deed::Durable(number), Deed::Ephemeral(number), Deed::Remove]);
-            Act::Write(host, class, deed, 0, 1)
+            Step::Write(host, class, deed, 0, 1)
         } else {
             let rule = one_of(&mut self.rng, &[MergeRule::Counter, self.rule]);
-            Act::WriteShared(host, class, rule, 0, SharedDeed::draw(&mut self.rng, rule))
+            Step::WriteShared(host, class, rule, 0, SharedDeed::draw(&mut self.rng, rule))
         };
         self.add(act, self.calm);
     }
 
     /// Adds an action, and a pause after it.
-    fn add(&mut self, act: Act, pause: Span) {
-        self.acts.push(Timed { at: self.at, act });
+    fn add(&mut self, act: Step, pause: Span) {
+        self.acts.push((self.at, act));
         self.at = self.at + pause;
     }
 }
@@ -171,22 +173,26 @@ mod tests {
         for seed in 0..100 {
             let plan = Plan::of_replacements(seed, Size::default());
             assert!(plan.is_orderly() && plan.params(0).is_ok(), "seed {seed}");
-            kinds.extend(plan.acts.iter().map(|timed| timed.act.name()));
+            kinds.extend(plan.steps.iter().map(|(_, step)| step.name()));
         }
         assert_eq!(kinds, BTreeSet::from(["crash", "join", "leave", "restart", "write", "write_shared"]));
     }
 
     #[test]
     fn plans_that_may_lose_a_write_are_not_orderly() {
-        let write = Act::WriteShared(2, Class::Normal, MergeRule::Counter, 0, SharedDeed::Add(1));
+        let write = Step::WriteShared(2, Class::Normal, MergeRule::Counter, 0, SharedDeed::Add(1));
         for (acts, pause_s, is_orderly, reason) in [
-            ([write, Act::Leave(2)], 60, true, "the write has time"),
-            ([write, Act::Leave(2)], 0, false, "the writer goes at once"),
-            ([Act::Leave(0), Act::Leave(1)], 60, false, "no seed node is left"),
-            ([write, Act::Partition(1)], 60, false, "the network has a fault"),
+            ([write, Step::Leave(2)], 60, true, "the write has time"),
+            ([write, Step::Leave(2)], 0, false, "the writer goes at once"),
+            ([Step::Leave(0), Step::Leave(1)], 60, false, "no seed node is left"),
+            ([write, Step::Partition(1)], 60, false, "the network has a fault"),
         ] {
-            let acts = (0..).zip(acts).map(|(nth, act)| Timed { at: Span::secs(60 + nth * pause_s), act }).collect();
-            assert_eq!(Plan { acts, ..Plan::of_replacements(1, Size::default()) }.is_orderly(), is_orderly, "{reason}");
+            let steps = (0..).zip(acts).map(|(nth, act)| (Span::secs(60 + nth * pause_s), act)).collect();
+            assert_eq!(
+                Plan { steps, ..Plan::of_replacements(1, Size::default()) }.is_orderly(),
+                is_orderly,
+                "{reason}"
+            );
         }
     }
 }

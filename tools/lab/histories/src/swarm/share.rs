@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bruit::internals::Rng;
 use bruit::{Class, Limits, MergeRule, Span};
 
-use super::act::SharedDeed;
+use super::deed::SharedDeed;
 use super::plan::{LEASE_MAX_S, one_of};
 
 /// The most additions to one counter: 3 to this power fits into an `i64`.

@@ -10,7 +10,7 @@ use bruit::{Config, Limits, Span};
 use bruit_sim::Latency;
 
 use super::history::History;
-use super::plan::{Plan, SEEDS};
+use super::plan::SEEDS;
 use crate::check::{Check, Violation};
 
 /// A change that simplifies a history.
@@ -26,33 +26,26 @@ const SIMPLIFICATIONS: &[Change] = &[
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_loops(1)),
     |history| history.features.builds.iter_mut().for_each(|build| *build = build.with_folder(false)),
     |history| history.features.down_after = None,
-    |history| (history.features.seeds, history.setting.limits.seeds) = (None, Limits::default().seeds),
+    |history| (history.features.seeds, history.plan.limits.seeds) = (None, Limits::default().seeds),
     |history| history.features.zones.clear(),
     |history| history.features.zones.iter_mut().for_each(|zone| *zone = None),
-    |history| history.setting.buried.clear(),
-    |history| history.setting.cold = false,
-    |history| history.setting.zones = 1,
-    |history| history.setting.within.loss_permille = 0,
-    |history| history.setting.within.duplicate_permille = 0,
-    |history| history.setting.within.reorder_permille = 0,
-    |history| history.setting.within.latency = Latency::Constant(Span::micros(250)),
-    |history| history.setting.modes = vec![Mode::PushPull],
-    |history| history.setting.config = Config::new(history.setting.profile),
-    |history| history.setting.limits = Limits::for_members(history.setting.limits.members),
-    |history| history.setting.limits.members = history.setting.limits.members.max(64),
-    |history| history.setting.limits.origins = history.setting.limits.origins.max(64),
-    |history| history.setting.limits.suspects = history.setting.limits.suspects.max(256),
-    |history| history.setting.limits.events = Limits::default().events,
-    |history| history.setting.limits.outbox = Limits::default().outbox,
-    |history| history.setting.limits.seeds = Limits::default().seeds,
+    |history| history.plan.buried.clear(),
+    |history| history.plan.cold = false,
+    |history| history.plan.zones = 1,
+    |history| history.plan.within.loss_permille = 0,
+    |history| history.plan.within.duplicate_permille = 0,
+    |history| history.plan.within.reorder_permille = 0,
+    |history| history.plan.within.latency = Latency::Constant(Span::micros(250)),
+    |history| history.plan.modes = vec![Mode::PushPull],
+    |history| history.plan.config = Config::new(history.plan.profile),
+    |history| history.plan.limits = Limits::for_members(history.plan.limits.members),
+    |history| history.plan.limits.members = history.plan.limits.members.max(64),
+    |history| history.plan.limits.origins = history.plan.limits.origins.max(64),
+    |history| history.plan.limits.suspects = history.plan.limits.suspects.max(256),
+    |history| history.plan.limits.events = Limits::default().events,
+    |history| history.plan.limits.outbox = Limits::default().outbox,
+    |history| history.plan.limits.seeds = Limits::default().seeds,
 ];
-
-/// Returns a shorter plan that still breaks the rule `check`, or the same plan if none is found. Plays at most `plays`
-/// plans.
-#[must_use]
-pub fn shorter(plan: &Plan, check: Check, plays: u32) -> Plan {
-    History::from(plan.clone()).shorter_while(&|violation| violation.check == check, plays).plan()
-}
 
 impl History {
     /// Returns a shorter history that breaks the same [rule](Violation::rule) as `violation`, or this one if none is
@@ -121,12 +114,12 @@ impl Shortening<'_> {
 
     /// Removes pieces of the list of steps, first large ones and then smaller ones.
     fn remove_steps(&mut self) {
-        let mut piece_len = self.best.steps.len().div_ceil(2);
+        let mut piece_len = self.best.plan.steps.len().div_ceil(2);
         while piece_len > 0 {
             let mut from = 0;
-            while from < self.best.steps.len() {
-                let to = (from + piece_len).min(self.best.steps.len());
-                if !self.try_changed(|history| drop(history.steps.drain(from..to))) {
+            while from < self.best.plan.steps.len() {
+                let to = (from + piece_len).min(self.best.plan.steps.len());
+                if !self.try_changed(|history| drop(history.plan.steps.drain(from..to))) {
                     from = to;
                 }
             }
@@ -136,8 +129,8 @@ impl Shortening<'_> {
 
     /// Finds the smallest number of nodes with which the history still breaks the rule.
     fn remove_nodes(&mut self) {
-        for nodes in SEEDS.max(self.best.features.fence.map_or(0, |(voters, _)| voters))..self.best.setting.nodes {
-            if self.try_changed(|history| history.setting.nodes = nodes) {
+        for nodes in SEEDS.max(self.best.features.fence.map_or(0, |(voters, _)| voters))..self.best.plan.nodes {
+            if self.try_changed(|history| history.plan.nodes = nodes) {
                 return;
             }
         }
@@ -145,12 +138,12 @@ impl Shortening<'_> {
 
     /// Halves the pauses between steps, the last ones first.
     fn shorten_pauses(&mut self) {
-        for nth in (0..self.best.steps.len()).rev() {
-            let before = nth.checked_sub(1).map_or(Span::ZERO, |nth| self.best.steps[nth].0);
-            let half = self.best.steps[nth].0.saturating_sub(before) / 2;
+        for nth in (0..self.best.plan.steps.len()).rev() {
+            let before = nth.checked_sub(1).map_or(Span::ZERO, |nth| self.best.plan.steps[nth].0);
+            let half = self.best.plan.steps[nth].0.saturating_sub(before) / 2;
             let half = Span::millis(half.as_millis());
             let earlier = |history: &mut History| {
-                history.steps[nth..].iter_mut().for_each(|(at, _)| *at = at.saturating_sub(half));
+                history.plan.steps[nth..].iter_mut().for_each(|(at, _)| *at = at.saturating_sub(half));
             };
             if half > Span::ZERO {
                 self.try_changed(earlier);
@@ -162,7 +155,6 @@ impl Shortening<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::swarm::act::Act;
     use crate::swarm::plan::Size;
     use crate::swarm::step::Step;
 
@@ -171,19 +163,16 @@ mod tests {
         // Instead of playing a history, this test considers it failed if it has at least three nodes, and a heal after a
         // partition.
         let breaks_rule = |history: &History| {
-            let at = |wanted: fn(&Act) -> bool| {
-                history.steps.iter().position(|(_, step)| matches!(step, Step::Act(act) if wanted(act)))
-            };
-            let (partitioned, healed) = (at(|act| matches!(act, Act::Partition(_))), at(|act| *act == Act::Heal));
-            history.setting.nodes >= 3
-                && partitioned.zip(healed).is_some_and(|(partitioned, healed)| partitioned < healed)
+            let at = |wanted: fn(&Step) -> bool| history.plan.steps.iter().position(|(_, step)| wanted(step));
+            let (partitioned, healed) = (at(|act| matches!(act, Step::Partition(_))), at(|act| *act == Step::Heal));
+            history.plan.nodes >= 3 && partitioned.zip(healed).is_some_and(|(partitioned, healed)| partitioned < healed)
         };
         let size = Size { nodes: 12, acts: 60 };
         let history = (0..).map(|seed| History::draw(seed, size)).find(breaks_rule).expect("there is one");
         let least = Shortening { best: history.clone(), breaks_rule: &breaks_rule, plays: 500 }.run();
-        assert!(history.steps.len() > 2 && breaks_rule(&least));
-        assert_eq!((least.steps.len(), least.setting.nodes, least.setting.zones), (2, 3, 1));
-        assert_eq!(least.setting.config, Config::new(history.setting.profile));
+        assert!(history.plan.steps.len() > 2 && breaks_rule(&least));
+        assert_eq!((least.plan.steps.len(), least.plan.nodes, least.plan.zones), (2, 3, 1));
+        assert_eq!(least.plan.config, Config::new(history.plan.profile));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use bruit::{BootId, Node, Phase};
 use bruit_sim::numbered_keys;
 
 use super::{Player, ProcessState};
-use crate::swarm::script::numbers;
+use crate::swarm::script::words::key_numbers;
 
 /// The key files of all hosts. Keys have numbers, and newer ones have higher numbers.
 #[derive(Debug)]
@@ -53,7 +53,7 @@ impl Player<'_> {
         let keys = self.keys.as_ref()?;
         let first = keys.template[0];
         let is_stuck = |number: &u32| {
-            let node = self.host_if(*number, &[ProcessState::Up]).and_then(|host| self.stage.world.node(host));
+            let node = self.host_if(*number, &[ProcessState::Up]).and_then(|host| self.world().node(host));
             keys.files[number][0] != first && node.is_some_and(|node| node.phase() == Phase::Joining)
         };
         let stuck: Vec<u32> = self.hosts.keys().copied().filter(is_stuck).collect();
@@ -62,7 +62,7 @@ impl Player<'_> {
 
     /// Remembers the hosts that a host cannot reach while it restarts, or whose key it lacks.
     pub(super) fn note_out_of_reach(&mut self, number: u32) -> Option<()> {
-        let (network, own) = (&self.stage.world.network, self.hosts.get(&number)?.id);
+        let (network, own) = (&self.script.interpreter.stage.world.network, self.hosts.get(&number)?.id);
         let keys = self.keys.as_mut()?;
         let lacks_key = |other| {
             keys.files.get(&number).zip(keys.files.get(other)).is_some_and(|(own, theirs)| !own.contains(&theirs[0]))
@@ -77,7 +77,7 @@ impl Player<'_> {
     /// have restarted during a partition, have never met, or have no room to remember each other. Nobody else can tell the
     /// members of the change. A single member follows by itself, if it knows one of them.
     pub(super) fn repeat_lost_use(&mut self) -> Option<()> {
-        let (keys, world) = (self.keys.as_ref()?, &self.stage.world);
+        let (keys, world) = (self.keys.as_ref()?, self.world());
         let node = |number: &u32| self.host_if(*number, &[ProcessState::Up]).and_then(|host| world.node(host));
         let in_phase = |phase| self.hosts.keys().filter(move |number| node(number).is_some_and(|n| n.phase() == phase));
         let has_only_newest = |number: &u32| keys.files[number] == [keys.newest];
@@ -110,12 +110,12 @@ impl Player<'_> {
         let keys = self.keys.as_mut()?;
         for number in hosts {
             let (file, host) = (keys.files.get_mut(number)?, self.hosts.get(number)?.id);
-            if let Some(adopted) = self.stage.world.node(host).and_then(Node::adopted_key) {
+            if let Some(adopted) = self.script.interpreter.stage.world.node(host).and_then(Node::adopted_key) {
                 file.sort_by_key(|key| *key != adopted.get());
             }
             edit(file);
-            self.stage.world.set_key_file(host, numbered_keys(file)?);
-            self.script.push_command(&format!("keyfile {} n{number}", numbers(file)));
+            numbered_keys(file)?;
+            self.script.run(&format!("keyfile {} n{number}", key_numbers(file)));
         }
         Some(())
     }
@@ -123,7 +123,7 @@ impl Player<'_> {
     /// Returns the hosts whose members a node holds as up, if a command reaches all of them. Otherwise the operator would
     /// not go on.
     fn commanded_by(&self, number: u32) -> Option<Vec<u32>> {
-        let (world, by) = (&self.stage.world, self.host_if(number, &[ProcessState::Up])?);
+        let (world, by) = (self.world(), self.host_if(number, &[ProcessState::Up])?);
         let mut commanded = Vec::new();
         let node = world.node(by).filter(|node| node.phase() == Phase::Joined)?;
         for member in node.members().filter(|member| member.state.is_up()) {
@@ -153,7 +153,7 @@ impl Player<'_> {
         let (commanded, keys) = (self.commanded_by(by)?, self.keys.as_ref()?);
         let newest = keys.newest;
         commanded.iter().all(|number| keys.files[number][0] == newest).then_some(())?;
-        let nodes = commanded.iter().filter_map(|number| self.stage.world.node(self.hosts[number].id));
+        let nodes = commanded.iter().filter_map(|number| self.world().node(self.hosts[number].id));
         self.keys.as_mut()?.followers = nodes.map(|node| node.me().boot).collect();
         self.edit_keys(&commanded, |file| file.retain(|key| *key == newest))
     }

@@ -1,13 +1,13 @@
 //! Plays the procedures of `docs/changes.md` as an operator would: rolling restarts, changes of tags and
 //! voters, and the merging of clusters.
 
-use bruit::{Handover, Instant, Node, Phase, Span};
+use bruit::{Handover, Node, Phase, Span};
 use bruit_sim::{Death, HostId};
 
 use super::{PlannedHost, Player, ProcessState, names};
 use crate::check::{CheckedWorld, Promises};
-use crate::swarm::script::time;
-use crate::swarm::{Chore, Load, tagged_voters};
+use crate::swarm::script::words::time;
+use crate::swarm::{Chore, Load};
 
 /// An operator gives up waiting after this many probe intervals.
 const PATIENCE_INTERVALS: u32 = 40;
@@ -21,24 +21,24 @@ impl Player<'_> {
     /// given up.
     pub(super) fn wait_until(&mut self, holds: impl Fn(&CheckedWorld) -> bool) -> Option<()> {
         for _ in 0..PATIENCE_INTERVALS * LOOKS_PER_INTERVAL {
-            if holds(&self.stage.world) {
+            if holds(self.world()) {
                 break;
             }
             self.wait(self.interval / LOOKS_PER_INTERVAL);
         }
-        holds(&self.stage.world).then_some(())
+        holds(self.world()).then_some(())
     }
 
     pub(super) fn wait(&mut self, span: Span) {
         self.try_other_keys();
         self.delay = self.delay + span;
-        self.run_to(self.stage.world.now().since(Instant::ZERO) + span);
+        self.script.run_to(self.world().now() + span);
     }
 
     /// Returns whether all hosts that should run have a node that is ready.
     fn are_all_ready(&self) -> bool {
         let mut running = self.hosts.values().filter(|host| host.state != ProcessState::Down);
-        running.all(|host| self.stage.world.node(host.id).is_some_and(Node::is_ready))
+        running.all(|host| self.world().node(host.id).is_some_and(Node::is_ready))
     }
 
     /// Stops a node as the agent does: it hands its keys over, and leaves.
@@ -46,8 +46,7 @@ impl Player<'_> {
         let host = self.host_if(number, &[ProcessState::Up])?;
         // Two probe intervals are over ten round trips between zones, which is what the manual advises.
         let within = HANDOVER_WITHIN.max(self.interval * 2);
-        self.stage.world.hand_over(host, within);
-        self.script.push_command(&format!("hand-over n{number} {}", time(within)));
+        self.run(&format!("hand-over n{number} {}", time(within)));
         self.wait_until(|world| world.node(host).and_then(Node::handover) != Some(Handover::Running));
         self.leave(number)?;
         self.wait_until(|world| world.node(host).is_none_or(|node| node.phase() == Phase::Left));
@@ -87,25 +86,9 @@ impl Player<'_> {
         }
     }
 
-    pub(super) fn retag(&mut self, number: u32, value: u8) -> Option<()> {
-        self.stage.retag(self.host_if(number, &[ProcessState::Up])?, &value.to_string());
-        self.script.push_command(&format!("retag n{number} {value}"));
-        Some(())
-    }
-
     pub(super) fn remove_missing(&mut self, by: u32) -> Option<()> {
-        let host = self.host_if(by, &[ProcessState::Up])?;
-        self.stage.world.node(host)?.stranded()?;
-        self.stage.world.remove_missing(host).ok()?;
-        self.script.push_command(&format!("remove-missing n{by}"));
-        Some(())
-    }
-
-    pub(super) fn force_voters_gone(&mut self, by: u32) -> Option<()> {
-        let host = self.host_if(by, &[ProcessState::Up])?;
-        self.stage.world.force_voters_gone(host).ok()?;
-        self.script.push_command(&format!("force-voters-gone n{by}"));
-        Some(())
+        self.world().node(self.host(by)?)?.stranded()?;
+        self.run_if_up(by, "remove-missing", "")
     }
 
     /// Forces new seats if the members have come together after the last fault, and their seats are lost.
@@ -117,10 +100,10 @@ impl Player<'_> {
         if self.features.fence.is_none() || self.wait_until(are_held).is_some() {
             return;
         }
-        if Promises::are_seats_lost(self.stage.world.running().map(|(_, node)| node)) {
+        if Promises::are_seats_lost(self.world().running().map(|(_, node)| node)) {
             let numbers: Vec<u32> = self.hosts.keys().copied().collect();
-            if numbers.into_iter().any(|by| self.force_voters_gone(by).is_some()) {
-                self.stage.world.observer.1.count("act", "force_voters_gone");
+            if numbers.into_iter().any(|by| self.run_if_up(by, "force-voters-gone", "").is_some()) {
+                self.count("act", "force_voters_gone");
             }
         }
     }
@@ -132,23 +115,20 @@ impl Player<'_> {
     }
 
     pub(super) fn meet(&mut self, number: u32) -> Option<()> {
-        let host = self.host_if(number, &[ProcessState::Up, ProcessState::Down])?;
+        self.host_if(number, &[ProcessState::Up, ProcessState::Down])?;
         self.apart.remove(&number).then_some(())?;
         // A process that is down gets the seeds with its next start.
         self.host_if(number, &[ProcessState::Up])?;
         let seeds = self.seeds(number);
         self.used_as_seeds.extend(&seeds);
-        let addrs = self.addresses(&seeds);
-        self.stage.world.join(host, &addrs);
-        self.script.push_command(&format!("join n{number} {}", names(&seeds)));
-        Some(())
+        self.run_at(number, "join", &names(&seeds))
     }
 
     /// Returns whether the manual allows a change of the voters: all of them run, and all agents can reload their
     /// configuration.
     fn may_change_voters(&self) -> bool {
         let may_reload = |(number, host): (&u32, &PlannedHost)| match host.state {
-            ProcessState::Up => self.stage.world.node(host.id).is_some(),
+            ProcessState::Up => self.world().node(host.id).is_some(),
             ProcessState::Hindered => false,
             ProcessState::Down => !self.voters.contains(number),
         };
@@ -157,8 +137,7 @@ impl Player<'_> {
 
     fn declare_voters(&mut self, count: u32) {
         self.declared_voters = count;
-        self.stage.declare_voters(&tagged_voters(count).expect("there is a voter"));
-        self.script.push_command(&format!("voters {count}"));
+        self.run(&format!("voters {count}"));
     }
 
     pub(super) fn add_voter(&mut self, number: u32) -> Option<()> {

@@ -2,7 +2,7 @@
 
 use bruit_sim::Death;
 
-use super::{Player, ProcessState, zone_name};
+use super::Player;
 use crate::swarm::Ways;
 
 impl Player<'_> {
@@ -36,12 +36,5 @@ impl Player<'_> {
     pub(super) fn lose_zone(&mut self, zone: u8, death: Death) -> Option<()> {
         let crashed = self.hosts_in(zone).into_iter().filter_map(|number| self.crash(number, death)).count();
         (crashed > 0).then_some(())
-    }
-
-    pub(super) fn remove_zone(&mut self, by: u32, zone: u8) -> Option<()> {
-        let (host, zone) = (self.host_if(by, &[ProcessState::Up])?, zone_name(Some(zone)));
-        self.stage.world.remove_zone(host, &zone).ok()?;
-        self.script.push_command(&format!("remove-zone n{by} {zone}"));
-        Some(())
     }
 }

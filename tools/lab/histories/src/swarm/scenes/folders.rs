@@ -3,8 +3,8 @@
 use bruit_sim::Death;
 
 use super::Scenes;
+use crate::swarm::Step;
 use crate::swarm::plan::SEEDS;
-use crate::swarm::{Act, Step};
 
 impl Scenes<'_> {
     /// Cuts the power of all hosts while they write. They start again in any order, and write at once.
@@ -23,7 +23,7 @@ impl Scenes<'_> {
         let (mut down, is_slow) = (self.members.clone(), self.rng.below(2) == 0);
         while !down.is_empty() {
             let host = down.swap_remove(self.rng.below(down.len() as u32) as usize);
-            self.add(Act::Restart(host, None));
+            self.add(Step::Restart(host, None));
             if is_slow {
                 self.pause_briefly();
                 self.write(host);
@@ -46,9 +46,9 @@ impl Scenes<'_> {
         self.write_among(&[host], 3);
         self.writers_come_and_go();
         self.stay_away();
-        self.add(Act::Crash(host, Death::Refusing));
+        self.add(Step::Crash(host, Death::Refusing));
         self.add(Step::RestoreBackup(host));
-        self.add(Act::Restart(host, None));
+        self.add(Step::Restart(host, None));
         self.wait(1);
         self.write_among(&[host], 2);
     }
@@ -59,12 +59,12 @@ impl Scenes<'_> {
         let Some(new) = (of >= SEEDS).then(|| self.new_host()).flatten() else { return };
         self.write_among(&[of], 2);
         let side = self.one_of(&[0, 1 << (of % 64), 1 << (of % 64) | 2]);
-        self.add(Act::Partition(side));
+        self.add(Step::Partition(side));
         self.add(Step::CloneFolder(new, of));
         self.wait(4);
         self.write_among(&[new, of], 4);
         self.writers_come_and_go();
-        self.add(Act::Heal);
+        self.add(Step::Heal);
     }
 
     /// Fills a disk for a while, or damages a file.
@@ -77,8 +77,8 @@ impl Scenes<'_> {
             return self.add(Step::DiskFull(host, false));
         }
         self.write_among(&[host], 3);
-        self.add(Act::Crash(host, Death::Silent));
+        self.add(Step::Crash(host, Death::Silent));
         self.add(Step::DamageFolder(host));
-        self.add(Act::Restart(host, None));
+        self.add(Step::Restart(host, None));
     }
 }

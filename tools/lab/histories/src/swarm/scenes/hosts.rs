@@ -5,8 +5,8 @@ use bruit::internals::Rng;
 use bruit_sim::Death;
 
 use super::{CALM_INTERVALS, Scenes};
+use crate::swarm::Step;
 use crate::swarm::plan::SEEDS;
-use crate::swarm::{Act, Step};
 
 /// One in this many histories moves a host.
 const MOVES_ONE_IN: u32 = 3;
@@ -22,8 +22,8 @@ impl Scenes<'_> {
             let host = self.member();
             if is_drawn && host >= SEEDS {
                 self.at = self.end();
-                self.add(Act::Heal);
-                self.add(Act::Loss(self.plan.within.loss_permille));
+                self.add(Step::Heal);
+                self.add(Step::Loss(self.plan.within.loss_permille));
                 self.wait(CALM_INTERVALS);
                 scene(self, host);
             }
@@ -34,7 +34,8 @@ impl Scenes<'_> {
     /// Moves a host to another cluster, with or without its folder. Processes of both clusters restart, and in the end
     /// the host comes back.
     fn moved_host(&mut self, host: u32) {
-        let end = self.one_of(&[Act::Leave(host), Act::Crash(host, Death::Silent), Act::Crash(host, Death::Refusing)]);
+        let end =
+            self.one_of(&[Step::Leave(host), Step::Crash(host, Death::Silent), Step::Crash(host, Death::Refusing)]);
         self.add(end);
         let (pause, keeps_folder) = (self.one_of(&[0, 1, 6, 40]), self.rng.below(3) > 0);
         self.wait(pause);
@@ -47,7 +48,7 @@ impl Scenes<'_> {
             self.wait(pause);
         }
         self.wait(CALM_INTERVALS);
-        self.add(Act::Restart(host, None));
+        self.add(Step::Restart(host, None));
     }
 
     /// Pauses a host or cuts it off, alone or with another one. It may restart. A new host takes its name, and then
@@ -60,27 +61,27 @@ impl Scenes<'_> {
         }
         let (alone, pair) = (1 << (host % 64), 1 << (host % 64) | 1 << (companion % 64));
         let (begin, end) = self.one_of(&[
-            (Act::Pause(host), Act::Resume(host)),
-            (Act::Partition(alone), Act::Heal),
-            (Act::Partition(pair), Act::Heal),
+            (Step::Pause(host), Step::Resume(host)),
+            (Step::Partition(alone), Step::Heal),
+            (Step::Partition(pair), Step::Heal),
         ]);
         self.add(begin);
         let pause = self.one_of(&[2, 20, 20, 70]);
         self.wait(pause);
         if self.rng.below(3) == 0 {
-            self.add(Act::Remove(by, host));
+            self.add(Step::Remove(by, host));
         }
         if self.rng.below(3) == 0 {
-            self.add(Act::Crash(0, Death::Refusing));
-            self.add(Act::Restart(0, None));
+            self.add(Step::Crash(0, Death::Refusing));
+            self.add(Step::Restart(0, None));
             self.wait(4);
         }
-        if end == Act::Heal && self.rng.below(3) == 0 {
-            self.add(Act::Crash(host, Death::Silent));
-            self.add(Act::Restart(host, None));
+        if end == Step::Heal && self.rng.below(3) == 0 {
+            self.add(Step::Crash(host, Death::Silent));
+            self.add(Step::Restart(host, None));
             self.wait(CALM_INTERVALS);
         }
-        self.add(Act::Namesake(new, host));
+        self.add(Step::Namesake(new, host));
         let pause = self.one_of(&[4, CALM_INTERVALS]);
         self.wait(pause);
         self.add(end);
@@ -88,10 +89,10 @@ impl Scenes<'_> {
 
     /// Crashes a host. While a new one checks whether the name is free, a node of another cluster gets the old address.
     fn give_away_name_and_address(&mut self, host: u32, new: u32) {
-        self.add(Act::Crash(host, Death::Silent));
+        self.add(Step::Crash(host, Death::Silent));
         let pause = self.one_of(&[0, 0, 2, 20]);
         self.wait(pause);
-        self.add(Act::Namesake(new, host));
+        self.add(Step::Namesake(new, host));
         self.at = self.at + Span::from(self.plan.config.hello_interval) * self.rng.below(5);
         self.add(Step::ReuseAddress(host));
         self.wait(CALM_INTERVALS);

@@ -5,7 +5,7 @@ use bruit_sim::Death;
 
 use super::{CALM_INTERVALS, Scenes, Weighted};
 use crate::swarm::plan::SEEDS;
-use crate::swarm::{Act, Deed, Share, SharedDeed, Step};
+use crate::swarm::{Deed, Share, SharedDeed, Step};
 
 /// The longest retention that a scene waits for.
 const RETENTION_MAX: Span = Span::secs(60);
@@ -54,14 +54,14 @@ impl Scenes<'_> {
         let (unasked, relay, churning) = (self.member(), self.member(), self.member());
         for from in self.members.clone() {
             if from != unasked && from != relay {
-                self.add(Act::Cut(from, unasked));
+                self.add(Step::Cut(from, unasked));
             }
         }
         self.replace_writers(&[churning]);
         self.wait(4);
         self.write_among(&[unasked], 2);
         self.restart_and_write(unasked);
-        self.add(Act::Heal);
+        self.add(Step::Heal);
     }
 
     /// Partitions the cluster, for a short time or beyond all retentions. Writers come and go on both sides.
@@ -70,7 +70,7 @@ impl Scenes<'_> {
         let (random, one) = (self.rng.next_u64(), self.member());
         let side = self.one_of(&[random, random & !3 | 1, random & !3 | 2, 1 << (one % 64)]);
         let sides: (Vec<u32>, Vec<u32>) = self.members.iter().partition(|host| side >> (*host % 64) & 1 == 1);
-        self.add(Act::Partition(side));
+        self.add(Step::Partition(side));
         self.write_among(&self.members.clone(), 3);
         self.stay_away();
         // Both sides fold only if an operator takes the smaller one for the whole cluster.
@@ -88,19 +88,19 @@ impl Scenes<'_> {
         });
         self.at = ends[0].max(ends[1]);
         self.pause_briefly();
-        self.add(Act::Heal);
+        self.add(Step::Heal);
     }
 
     fn one_name_on_two_sides(&mut self) {
         let of = self.member();
         let Some(new) = (of >= SEEDS).then(|| self.new_host()).flatten() else { return };
-        self.add(Act::Partition(1 << (of % 64) | 2));
+        self.add(Step::Partition(1 << (of % 64) | 2));
         self.stay_away();
-        self.add(Act::Namesake(new, of));
+        self.add(Step::Namesake(new, of));
         self.wait(4);
         self.write_among(&[new, of], 4);
         self.writers_come_and_go();
-        self.add(Act::Heal);
+        self.add(Step::Heal);
     }
 
     /// Lets a new node found a cluster of its own, which meets the other one later.
@@ -111,21 +111,21 @@ impl Scenes<'_> {
         let others: Vec<u32> = self.members.iter().copied().filter(|host| *host != new).collect();
         self.replace_writers(&others);
         self.write_among(&[new], 2);
-        self.add(Act::Heal);
+        self.add(Step::Heal);
         self.add(Step::Meet(new));
     }
 
     fn wrong_clock(&mut self) {
         let (host, by_s) = (self.member(), self.one_of(&[BACK_TO_1970_S, -3_600, -20, 20, 3_600, 315_360_000]));
-        self.add(Act::WallClock(host, by_s));
+        self.add(Step::WallClock(host, by_s));
         self.write_among(&[host], 2);
         self.writers_come_and_go();
         self.restart_and_write(host);
     }
 
     fn first_seed_writes_at_once(&mut self) {
-        self.add(Act::Crash(0, Death::Refusing));
-        self.add(Act::Restart(0, None));
+        self.add(Step::Crash(0, Death::Refusing));
+        self.add(Step::Restart(0, None));
         for pause_ms in [0, 10, 500, 2_000] {
             self.at = self.at + Span::millis(pause_ms);
             self.write(0);
@@ -137,7 +137,7 @@ impl Scenes<'_> {
     fn overwrite_quickly(&mut self, host: u32) {
         let count = (self.plan.limits.state_keys / 4).min(40) as u8;
         for round in 0..8 {
-            self.add(Act::Write(host, Class::Normal, Deed::Durable(57_000 + round), 0, count));
+            self.add(Step::Write(host, Class::Normal, Deed::Durable(57_000 + round), 0, count));
             self.at = self.at + Span::millis(20);
         }
     }
@@ -155,14 +155,14 @@ impl Scenes<'_> {
     /// Ends a process in some way, or only its generation. Its successor writes as soon as it may have joined.
     pub(super) fn restart_and_write(&mut self, host: u32) {
         let (tag, death) = (self.rng.next_u64() as u8, self.one_of(&[Death::Silent, Death::Refusing]));
-        let end = self.one_of(&[Act::Crash(host, death), Act::Crash(host, death), Act::Leave(host)]);
+        let end = self.one_of(&[Step::Crash(host, death), Step::Crash(host, death), Step::Leave(host)]);
         match self.rng.below(8) {
             0 => self.add(Step::Retag(host, tag)),
             1 => self.add(Step::Roll(host)),
             _ => {
                 self.add(end);
                 self.pause_briefly();
-                self.add(Act::Restart(host, None));
+                self.add(Step::Restart(host, None));
             }
         }
         let pause = self.one_of(&[100, 1_000, 2_000]);
@@ -193,7 +193,7 @@ impl Scenes<'_> {
         if self.rng.below(12) == 0 {
             let value = self.rng.next_u64() as u16;
             let deed = self.one_of(&[Deed::Durable(value), Deed::Durable(value), Deed::Remove]);
-            return self.add(Act::Write(host, class, deed, 0, 1));
+            return self.add(Step::Write(host, class, deed, 0, 1));
         }
         let deed = SharedDeed::draw(&mut self.rng, rule);
         let share = Share::draw(&mut self.rng, class, (rule, key), deed);

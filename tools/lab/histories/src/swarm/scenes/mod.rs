@@ -16,7 +16,6 @@ use bruit::internals::Rng;
 use bruit::{Class, MergeRule, Span};
 use bruit_sim::Death;
 
-use super::act::Act;
 use super::features::Features;
 use super::plan::{Plan, SEEDS, one_of};
 use super::stage::Load;
@@ -98,7 +97,7 @@ impl<'a> Scenes<'a> {
 
     /// Returns the time of the last step so far.
     pub fn end(&self) -> Span {
-        let ends = self.steps.iter().map(|(at, _)| *at).chain(self.plan.acts.iter().map(|timed| timed.at));
+        let ends = self.steps.iter().map(|(at, _)| *at).chain(self.plan.steps.iter().map(|(at, _)| *at));
         ends.max().unwrap_or(Span::ZERO)
     }
 
@@ -148,7 +147,7 @@ impl<'a> Scenes<'a> {
         let has_loss = pause > 0 && self.rng.below(3) == 0;
         if has_loss {
             let loss = self.one_of(&[200, 400]);
-            self.add(Act::Loss(loss));
+            self.add(Step::Loss(loss));
         }
         let mut order = self.members.clone();
         let first = self.one_of(&[0, order.iter().position(|host| *host == writer).unwrap_or(0)]);
@@ -158,40 +157,40 @@ impl<'a> Scenes<'a> {
             self.add(Step::Roll(host));
         }
         if has_loss {
-            self.add(Act::Loss(self.plan.within.loss_permille));
+            self.add(Step::Loss(self.plan.within.loss_permille));
         }
     }
 
     /// Crashes a process. It comes back, or another cluster gets its address.
     fn crash(&mut self) {
         let (host, death) = (self.member(), self.one_of(&[Death::Silent, Death::Silent, Death::Refusing]));
-        self.add(Act::Crash(host, death));
+        self.add(Step::Crash(host, death));
         if host >= SEEDS && self.rng.below(3) == 0 {
             let pause = self.one_of(&[0, 6, 20]);
             self.wait(pause);
             self.add(Step::ReuseAddress(host));
         }
         self.wait(16);
-        self.add(Act::Restart(host, None));
+        self.add(Step::Restart(host, None));
     }
 
     /// Gives all members a quota, each with a period of its own, and crashes one of them.
     fn crash_under_quotas(&mut self) {
         let (victim, runs) = (self.member(), Span::millis(self.one_of(&[10, 20, 50])));
         // The promise holds only on links that lose nothing.
-        self.add(Act::Loss(0));
+        self.add(Step::Loss(0));
         self.wait(CALM_INTERVALS);
         for host in self.members.clone() {
-            self.add(Act::Throttle(host, runs));
+            self.add(Step::Throttle(host, runs));
             self.at = self.at + Span::millis(self.one_of(&[0, 0, 25, 60]));
         }
         self.wait(8);
         let death = self.one_of(&[Death::Silent, Death::Refusing]);
-        self.add(Act::Crash(victim, death));
+        self.add(Step::Crash(victim, death));
         self.wait(28);
-        self.members.clone().into_iter().for_each(|host| self.add(Act::Resume(host)));
-        self.add(Act::Restart(victim, None));
-        self.add(Act::Loss(self.plan.within.loss_permille));
+        self.members.clone().into_iter().for_each(|host| self.add(Step::Resume(host)));
+        self.add(Step::Restart(victim, None));
+        self.add(Step::Loss(self.plan.within.loss_permille));
     }
 
     /// Lets a member miss rumors in a short cut, while another one goes on publishing. The origin may then restart.
@@ -200,37 +199,37 @@ impl<'a> Scenes<'a> {
         let every = Span::millis(self.one_of(&[300, 700, 700, 1_000]));
         self.add_traffic(every, Span::secs(32));
         self.wait(2);
-        self.add(Act::Partition(1 << (host % 64)));
+        self.add(Step::Partition(1 << (host % 64)));
         let (class, count) = (self.one_of(Class::ALL), self.one_of(&[1, 3, 20]));
-        self.add(Act::Publish(origin, class, count));
+        self.add(Step::Publish(origin, class, count));
         let pause = self.one_of(&[1, 2, 2, 5]);
         self.wait(pause);
         if self.rng.below(2) == 0 {
-            self.add(Act::Crash(origin, Death::Refusing));
-            self.add(Act::Restart(origin, None));
+            self.add(Step::Crash(origin, Death::Refusing));
+            self.add(Step::Restart(origin, None));
         }
-        self.add(Act::Heal);
+        self.add(Step::Heal);
         self.at = self.at + Span::secs(25);
     }
 
     /// Cuts a node off until it is alone, and lets it publish more than a small store holds.
     fn alone(&mut self) {
         let (host, class) = (self.member(), self.one_of(Class::ALL));
-        self.add(Act::Partition(1 << (host % 64)));
+        self.add(Step::Partition(1 << (host % 64)));
         self.wait(60);
         self.add(Step::Traffic(host, Load::Rumors(class), Span::millis(10), 100));
         self.wait(3);
         if self.rng.below(2) == 0 {
             self.outlive_publisher(host);
         }
-        self.add(Act::Heal);
+        self.add(Step::Heal);
     }
 
     /// Lets rumors expire while a host is away. Their publisher then restarts, and so do some or all of the others.
     fn outlive_publisher(&mut self, away: u32) {
         let mut others: Vec<u32> = self.members.iter().copied().filter(|host| *host != away).collect();
         let Some(publisher) = others.first().copied() else { return };
-        self.add(Act::Publish(publisher, Class::Normal, 3));
+        self.add(Step::Publish(publisher, Class::Normal, 3));
         self.at = self.at + Span::from(self.plan.config.rumor_retention);
         others.truncate(self.one_of(&[1, 3, usize::MAX]));
         for host in others {
@@ -244,10 +243,10 @@ impl<'a> Scenes<'a> {
         for _ in 0..=self.rng.below(3) {
             let host = self.member();
             if self.rng.below(2) == 0 && host >= SEEDS && !self.voters.contains(&host) {
-                self.add(Act::Leave(host));
+                self.add(Step::Leave(host));
                 self.bury(host);
             } else if let Some(new) = self.new_host() {
-                self.add(Act::Join(new));
+                self.add(Step::Join(new));
             }
             let pause = self.one_of(&[0, 1, 6]);
             self.wait(pause);
@@ -258,18 +257,18 @@ impl<'a> Scenes<'a> {
     fn late_newcomer(&mut self) {
         let (origin, class) = (self.member(), self.one_of(Class::ALL));
         if self.rng.below(2) == 0 {
-            self.add(Act::Partition(1 << (origin % 64)));
+            self.add(Step::Partition(1 << (origin % 64)));
         }
         let count = self.one_of(&[3, 100]);
-        self.add(Act::Publish(origin, class, count));
+        self.add(Step::Publish(origin, class, count));
         let pause = self.one_of(&[3, 8, 20]);
         self.wait(pause);
         if let Some(new) = self.new_host() {
-            self.add(Act::Join(new));
+            self.add(Step::Join(new));
         }
         self.wait(3);
-        self.add(Act::Heal);
-        self.add(Act::Publish(origin, class, 1));
+        self.add(Step::Heal);
+        self.add(Step::Publish(origin, class, 1));
     }
 
     /// Takes the way to a zone from one host, or from another zone, for longer than a short `down_after`.
@@ -282,7 +281,7 @@ impl<'a> Scenes<'a> {
         let step = if others > 1 { self.one_of(&[step, Step::SplitZones(zone, other, ways)]) } else { step };
         self.add(step);
         self.at = self.at + Span::secs(self.one_of(&[10, 45, 45, 60]));
-        self.add(Act::Heal);
+        self.add(Step::Heal);
     }
 
     /// Cuts a zone off, or kills all its processes. It comes back, or is removed for good.
@@ -311,10 +310,10 @@ impl<'a> Scenes<'a> {
             }
         }
         if is_cut {
-            self.add(Act::Heal);
+            self.add(Step::Heal);
         }
         for host in lost.into_iter().filter(|host| !is_cut && !self.buried.contains(host)).collect::<Vec<_>>() {
-            self.add(Act::Restart(host, None));
+            self.add(Step::Restart(host, None));
         }
     }
 
@@ -324,11 +323,11 @@ impl<'a> Scenes<'a> {
         self.add(Step::InstallKey);
         let side = self.rng.next_u64();
         let (begin, end) = self.one_of(&[
-            (Act::Heal, Act::Heal),
-            (Act::Partition(1 << (away % 64)), Act::Heal),
-            (Act::Partition(side), Act::Heal),
-            (Act::Pause(away), Act::Resume(away)),
-            (Act::Crash(away, Death::Silent), Act::Restart(away, None)),
+            (Step::Heal, Step::Heal),
+            (Step::Partition(1 << (away % 64)), Step::Heal),
+            (Step::Partition(side), Step::Heal),
+            (Step::Pause(away), Step::Resume(away)),
+            (Step::Crash(away, Death::Silent), Step::Restart(away, None)),
         ]);
         self.add(begin);
         let pause = self.one_of(&[6, 12, 30]);
@@ -370,9 +369,9 @@ impl<'a> Scenes<'a> {
         }
         self.wait(self.ttl_intervals());
         let others = self.rng.next_u64() & self.one_of(&[0, 0, u64::MAX]);
-        self.add(Act::Partition(1 << (slow % 64) | others));
+        self.add(Step::Partition(1 << (slow % 64) | others));
         self.wait(self.ttl_intervals() * 2 + 4);
-        self.add(Act::Heal);
+        self.add(Step::Heal);
     }
 
     /// Lets a member publish or write at an interval, for a time.
@@ -383,8 +382,8 @@ impl<'a> Scenes<'a> {
         self.add(Step::Traffic(host, load, every, count));
     }
 
-    fn add(&mut self, step: impl Into<Step>) {
-        self.steps.push((self.at, step.into()));
+    fn add(&mut self, step: Step) {
+        self.steps.push((self.at, step));
     }
 
     fn wait(&mut self, intervals: u32) {

@@ -4,7 +4,7 @@ use bruit::{Class, MergeRule, Span};
 use bruit_sim::Death;
 
 use super::Scenes;
-use crate::swarm::{Act, Share, SharedDeed, Step};
+use crate::swarm::{Share, SharedDeed, Step};
 
 /// A time to live that outlasts every history.
 const DAY: Span = Span::secs(86_400);
@@ -32,9 +32,9 @@ impl Scenes<'_> {
         }
         self.wait(6);
         let (begin, end) = self.one_of(&[
-            (Act::Leave(away), Act::Restart(away, None)),
-            (Act::Leave(away), Act::Restart(away, None)),
-            (Act::Pause(away), Act::Resume(away)),
+            (Step::Leave(away), Step::Restart(away, None)),
+            (Step::Leave(away), Step::Restart(away, None)),
+            (Step::Pause(away), Step::Resume(away)),
         ]);
         self.add(begin);
         self.stay_away();
@@ -50,10 +50,10 @@ impl Scenes<'_> {
         self.replace_writers(&[churning]);
         self.wait(8);
         let loss = self.one_of(&[0, 200, 300]);
-        self.add(Act::Loss(loss));
+        self.add(Step::Loss(loss));
         self.add(end);
         self.wait(6);
-        self.add(Act::Loss(self.plan.within.loss_permille));
+        self.add(Step::Loss(self.plan.within.loss_permille));
     }
 
     /// Lets a host boot with a wrong wall clock while keys have a time to live. It may be cut off at first, or all
@@ -67,26 +67,26 @@ impl Scenes<'_> {
         self.write_among(&self.members.clone(), 2);
         self.wait(6);
         let mut down = if self.rng.below(4) == 0 { self.members.clone() } else { vec![host] };
-        down.iter().for_each(|host| self.add(Act::Crash(*host, Death::Silent)));
+        down.iter().for_each(|host| self.add(Step::Crash(*host, Death::Silent)));
         let by_s = self.one_of(&CLOCK_STEPS_S);
-        self.add(Act::WallClock(host, by_s));
+        self.add(Step::WallClock(host, by_s));
         let is_cut_off = self.rng.below(3) == 0;
         if is_cut_off {
-            self.add(Act::Partition(1 << (host % 64)));
+            self.add(Step::Partition(1 << (host % 64)));
         }
         while !down.is_empty() {
             self.pause_briefly();
             let next = down.swap_remove(self.rng.below(down.len() as u32) as usize);
-            self.add(Act::Restart(next, None));
+            self.add(Step::Restart(next, None));
         }
         if self.rng.below(2) == 0 {
             self.wait(8);
-            self.add(Act::WallClock(host, -by_s));
+            self.add(Step::WallClock(host, -by_s));
             self.restart_and_write(host);
         }
         if is_cut_off {
             self.stay_away();
-            self.add(Act::Heal);
+            self.add(Step::Heal);
         }
     }
 

@@ -5,7 +5,7 @@ use bruit_sim::Death;
 
 use super::{CALM_INTERVALS, Scenes};
 use crate::swarm::churn::SWEEP_FOR;
-use crate::swarm::{Act, Chore, Load, Step};
+use crate::swarm::{Chore, Load, Step};
 
 /// The time for which keys come and go. All that is written in it would fill the store several times.
 const CHURN_FOR: Span = Span::secs(180);
@@ -62,8 +62,8 @@ impl Scenes<'_> {
     /// Lets one member be away for a while, and waits after its return.
     fn absence(&mut self) {
         let (host, death) = (self.member(), self.one_of(&[Death::Silent, Death::Refusing]));
-        let crash = (Act::Crash(host, death), Act::Restart(host, None));
-        let (begin, end) = self.one_of(&[crash, crash, crash, (Act::Partition(1 << host), Act::Heal)]);
+        let crash = (Step::Crash(host, death), Step::Restart(host, None));
+        let (begin, end) = self.one_of(&[crash, crash, crash, (Step::Partition(1 << host), Step::Heal)]);
         self.at = self.at + Span::secs(self.one_of(&[5, 10, 30]));
         self.add(begin);
         self.at = self.at + Span::secs(self.one_of(&[1, 10, 40, 120]));
@@ -74,7 +74,7 @@ impl Scenes<'_> {
     pub fn draw_overflow(mut self) -> Vec<(Span, Step)> {
         self.wait(CALM_INTERVALS + self.ttl_intervals() * 3);
         for (from, to) in (0..self.plan.nodes).flat_map(|from| (0..self.plan.nodes).map(move |to| (from, to))) {
-            self.add(Act::Cut(from, to));
+            self.add(Step::Cut(from, to));
         }
         let (values, counters) = (Chore::FloodValues, Chore::FloodCounters);
         let floods = self.one_of(&[[values; 2], [counters; 2], [values, counters]]);
@@ -87,14 +87,14 @@ impl Scenes<'_> {
         // No writer cleans up after a restart, and only data folders keep the stores full through it.
         if self.features.builds.iter().all(|build| build.has_folder()) {
             self.add(Step::PowerCut);
-            (0..self.plan.nodes).for_each(|host| self.add(Act::Restart(host, None)));
+            (0..self.plan.nodes).for_each(|host| self.add(Step::Restart(host, None)));
         }
-        self.add(Act::Heal);
+        self.add(Step::Heal);
         self.wait(CALM_INTERVALS * 2);
         if self.rng.below(2) == 0 {
             let host = self.member();
-            self.add(Act::Crash(host, Death::Refusing));
-            self.add(Act::Restart(host, None));
+            self.add(Step::Crash(host, Death::Refusing));
+            self.add(Step::Restart(host, None));
         }
         let (operator, lasts) =
             (self.member(), Span::from(self.plan.config.down_retention) + SWEEP_FOR + SWEEP_EVERY * 3);

@@ -4,8 +4,8 @@ use bruit::{MergeRule, Span};
 use bruit_sim::Death;
 
 use super::{CALM_INTERVALS, Scenes};
+use crate::swarm::Step;
 use crate::swarm::plan::SEEDS;
-use crate::swarm::{Act, Step};
 
 /// The time in which a node that is alone declares all others dead, in probe intervals.
 const ALONE_AFTER_INTERVALS: u32 = 45;
@@ -36,7 +36,7 @@ impl Scenes<'_> {
     fn most_fail_for_good(&mut self) {
         for host in self.members.clone() {
             if host >= SEEDS && !self.voters.contains(&host) {
-                self.add(Act::Crash(host, Death::Refusing));
+                self.add(Step::Crash(host, Death::Refusing));
                 self.bury(host);
             }
         }
@@ -58,15 +58,15 @@ impl Scenes<'_> {
         let others =
             self.members.iter().filter(|host| **host != lone && (**host != companion || self.voters.contains(host)));
         // New hosts are on the side that is not named.
-        self.add(Act::Partition(others.fold(0, |side, host| side | 1 << (host % 64))));
+        self.add(Step::Partition(others.fold(0, |side, host| side | 1 << (host % 64))));
         self.wait(ALONE_AFTER_INTERVALS);
         for _ in 0..self.one_of(&[1, 2, 3]) {
             match self.rng.below(4) {
                 0 => self.add(Step::RemoveMissing(lone)),
                 1 => self.add(Step::ForceVotersGone(lone)),
                 2 => {
-                    self.add(Act::Crash(lone, Death::Silent));
-                    self.add(Act::Restart(lone, None));
+                    self.add(Step::Crash(lone, Death::Silent));
+                    self.add(Step::Restart(lone, None));
                 }
                 _ => {
                     if let Some(new) = self.new_host() {
@@ -77,7 +77,7 @@ impl Scenes<'_> {
             }
             self.wait(self.ttl_intervals() * 2 + 4);
         }
-        self.add(Act::Heal);
+        self.add(Step::Heal);
     }
 
     /// Cuts off a side without `writer`, beyond all retentions. It is idle or writes, may restart or stop, and may grow.
@@ -89,19 +89,19 @@ impl Scenes<'_> {
             (0..size).map(|_| others.swap_remove(self.rng.below(others.len() as u32) as usize)).collect();
         others.push(writer);
         // New hosts are on the side that is not named.
-        self.add(Act::Partition(others.iter().fold(0, |side, host| side | 1 << (host % 64))));
+        self.add(Step::Partition(others.iter().fold(0, |side, host| side | 1 << (host % 64))));
         let is_idle = self.rng.below(2) == 0;
         for wait in [ALONE_AFTER_INTERVALS, CALM_INTERVALS] {
             match self.rng.below(8) {
                 0 | 1 => small.iter().for_each(|host| self.add(Step::Roll(*host))),
                 2 => {
                     let crashed = self.one_of(&[&small[..1], &small[..]]);
-                    crashed.iter().for_each(|host| self.add(Act::Crash(*host, Death::Silent)));
-                    crashed.iter().for_each(|host| self.add(Act::Restart(*host, None)));
+                    crashed.iter().for_each(|host| self.add(Step::Crash(*host, Death::Silent)));
+                    crashed.iter().for_each(|host| self.add(Step::Restart(*host, None)));
                 }
                 3 => {
                     if let Some(new) = self.new_host() {
-                        self.add(Act::Join(new));
+                        self.add(Step::Join(new));
                     }
                 }
                 _ => {}
@@ -119,10 +119,10 @@ impl Scenes<'_> {
         let stops = self.features.has_folders() && self.rng.below(3) == 0;
         if stops {
             // Only the folders of the small side keep its writes, while the others fold again.
-            small.iter().for_each(|host| self.add(Act::Leave(*host)));
+            small.iter().for_each(|host| self.add(Step::Leave(*host)));
             self.replace_writers(&[writer]);
         }
-        self.add(Act::Heal);
-        small.iter().filter(|_| stops).for_each(|host| self.add(Act::Restart(*host, None)));
+        self.add(Step::Heal);
+        small.iter().filter(|_| stops).for_each(|host| self.add(Step::Restart(*host, None)));
     }
 }

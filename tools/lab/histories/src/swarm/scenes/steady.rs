@@ -4,7 +4,7 @@ use bruit::{Class, Span};
 use bruit_sim::Death;
 
 use super::Scenes;
-use crate::swarm::act::{Act, Deed};
+use crate::swarm::deed::Deed;
 use crate::swarm::stage::Load;
 use crate::swarm::step::Step;
 
@@ -25,12 +25,12 @@ impl Scenes<'_> {
         self.at = self.at + EVERY * (COUNT / 4);
         let (host, value) = (self.member(), self.rng.next_u64() as u16);
         self.add(Step::Fill(host, 3));
-        self.add(Act::Write(host, Class::Normal, Deed::Durable(value), 0, 3));
+        self.add(Step::Write(host, Class::Normal, Deed::Durable(value), 0, 3));
         let (begin, end) = self.one_of(&[
-            (Step::Roll(host), Act::Heal),
-            (Step::Retag(host, 0), Act::Heal),
-            (Act::Crash(host, Death::Refusing).into(), Act::Restart(host, None)),
-            (Act::Partition(1 << (host % 64)).into(), Act::Heal),
+            (Step::Roll(host), Step::Heal),
+            (Step::Retag(host, 0), Step::Heal),
+            (Step::Crash(host, Death::Refusing), Step::Restart(host, None)),
+            (Step::Partition(1 << (host % 64)), Step::Heal),
         ]);
         self.add(begin);
         self.at = self.at + self.part_of(EVERY * (COUNT / 2));

@@ -1,9 +1,9 @@
-//! Formats the results that test scripts print: one line for each item, and times in seconds with three decimals.
+//! Formats the results that scripts print: one line for each item, and times in seconds with three decimals.
 
 use std::collections::BTreeSet;
 
 use bruit::wire::{Kind, State};
-use bruit::{Capacity, Counters, DropReason, Event, Instant, MemberRef, Node, Notice, SharedValue, Span};
+use bruit::{Capacity, Counters, DropReason, Event, Instant, MemberRef, Node, NodeId, Notice, SharedValue, Span};
 use bruit_sim::Tally;
 
 pub fn time(at: Instant) -> String {
@@ -42,6 +42,14 @@ pub fn members(node: &Node) -> Vec<String> {
         .collect();
     lines.sort();
     lines
+}
+
+/// Returns how a node holds a member: its state and its generation.
+pub fn seen(node: &Node, name: &str) -> String {
+    match node.member(NodeId::from_name(name)) {
+        Some(member) => format!("{name} {} in generation {}", member.state.name(), member.incarnation.generation()),
+        None => format!("{name} unknown"),
+    }
 }
 
 pub fn event(at: Instant, event: &Event) -> String {
@@ -154,5 +162,5 @@ pub fn keys(node: &Node) -> Vec<String> {
         from = slot + 1;
     }
     lines.sort();
-    if lines.is_empty() { vec!["nothing".to_owned()] } else { lines }
+    lines
 }
