@@ -7,6 +7,11 @@
 
 #![allow(missing_docs, reason = "the macros of gungraun write public items without a doc")]
 
+#[allow(dead_code, reason = "the tests use the rest")]
+#[path = "../tests/common"]
+mod common {
+    pub mod bare;
+}
 mod long_work;
 mod support;
 

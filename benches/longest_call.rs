@@ -6,6 +6,11 @@
 //! The first argument is `members`, `zones`, `chain`, `crowd`, `writers`, `elements`, `tables`, a history about keys, or `keys` for all of these. The others are sizes. Each history is
 //! played three times, and a call counts with its shortest time. That removes what other programs do to the machine.
 
+#[allow(dead_code, reason = "the tests use the rest")]
+#[path = "../tests/common"]
+mod common {
+    pub mod bare;
+}
 mod long_work;
 
 use bruit::Node;

@@ -6,6 +6,8 @@ mod aggregate;
 mod common;
 mod datagrams;
 mod fences;
+#[path = "../benches/long_work/mod.rs"]
+mod long_work;
 mod proposals;
 mod rules;
 mod rumors;
@@ -15,9 +17,6 @@ mod settings;
 mod simulator;
 mod snapshots;
 mod state;
-
-// The checks in `fuzz/src` expect these modules at the root of their crate.
-use common::{cast, envelope, generate, open, record, reseal, seal_bytes};
 
 /// A test of `proposals` counts its allocations.
 #[global_allocator]

@@ -10,6 +10,7 @@ use bruit::{
 
 use super::network::{Meter, Network};
 use super::puppets::{Puppet, ZONES};
+use crate::common::bare::Driver;
 
 /// The real nodes. The number after theirs is kept for a namesake.
 const VOTERS: usize = 3;

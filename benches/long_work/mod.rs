@@ -22,6 +22,8 @@ pub use network::{Call, Meter, Network};
 pub use played_writers::{changed_rule, late_chain, longest_value, many_generations, played_writers};
 pub use tables::tables;
 
+use crate::common::bare::Driver;
+
 /// Plays a history of a size, and returns its network.
 pub type History = fn(&mut dyn Meter, u32) -> Network<'_>;
 

@@ -1,8 +1,5 @@
 //! A few bare nodes on a network in memory. A [`Meter`] sees each call of the first ones.
 
-use std::collections::VecDeque;
-use std::net::SocketAddr;
-
 use bruit::internals::Rng;
 use bruit::internals::wire::Writer;
 use bruit::{
@@ -11,6 +8,7 @@ use bruit::{
 };
 
 use super::puppets::{LABEL, Puppet, addr_of, number_of};
+use crate::common::bare::{BareNetwork, Driver, Letter};
 
 /// The number of nodes whose calls are measured.
 const MEASURED: usize = 4;
@@ -55,14 +53,13 @@ pub struct Network<'a> {
     meter: &'a mut dyn Meter,
     params: Params,
     place: Place,
-    nodes: Vec<Option<Node>>,
-    /// Their numbers follow those of the nodes.
+    /// Its datagrams arrive in the next millisecond.
+    net: BareNetwork,
+    /// The number of the first puppet. The nodes have lower ones.
+    first_puppet: usize,
     pub puppets: Vec<Puppet>,
     /// The parts of the latest snapshot of each measured node.
     snapshots: [Vec<u8>; MEASURED],
-    now: Instant,
-    /// The datagrams that arrive in the next millisecond, each with its sender and its receiver.
-    datagrams: VecDeque<(usize, usize, Vec<u8>)>,
     rng: Rng,
     /// The nodes below this number are cut off from the others.
     pub cut: usize,
@@ -71,6 +68,32 @@ pub struct Network<'a> {
     pub phase: &'static str,
     pub calls: Vec<Call>,
     pub refused: u64,
+}
+
+impl Driver for Network<'_> {
+    fn net(&mut self) -> &mut BareNetwork {
+        &mut self.net
+    }
+
+    fn call<T>(&mut self, number: usize, method: &'static str, call: impl FnOnce(&mut Node, Instant) -> T) -> T {
+        let (node, now) = (&mut self.net.nodes[number], self.net.now);
+        if number >= MEASURED {
+            return call(node, now);
+        }
+        let (mut call, mut result) = (Some(call), None);
+        let cost = self.meter.measure(node, &mut |node| result = call.take().map(|call| call(node, now)));
+        self.calls.push(Call { phase: self.phase, method, cost });
+        result.expect("the meter makes the call")
+    }
+
+    fn carries(&mut self, number: usize, letter: &Letter) -> bool {
+        (number < self.cut) == (number_of(letter.to) < self.cut) && self.rng.below(100) >= self.loss_percent
+    }
+
+    fn read(&mut self, number: usize) {
+        let node = &mut self.net.nodes[number];
+        while node.poll_event().is_some() || node.poll_notice().is_some() {}
+    }
 }
 
 impl<'a> Network<'a> {
@@ -85,10 +108,9 @@ impl<'a> Network<'a> {
             params,
             place,
             puppets: Vec::new(),
-            nodes: (0..count).map(|_| None).collect(),
+            net: BareNetwork::new(Instant::ZERO),
+            first_puppet: count,
             snapshots: Default::default(),
-            now: Instant::ZERO,
-            datagrams: VecDeque::new(),
             rng: Rng::from_seed(1),
             cut: 0,
             loss_percent: 0,
@@ -105,7 +127,7 @@ impl<'a> Network<'a> {
     }
 
     pub fn node(&self, number: usize) -> &Node {
-        self.nodes[number].as_ref().expect("it runs")
+        &self.net.nodes[number]
     }
 
     /// Starts a node without keys, in place of the one with this number.
@@ -115,23 +137,23 @@ impl<'a> Network<'a> {
 
     /// Pauses a node until the others hold it as dead, and lets the node `namesake` take its name meanwhile.
     pub fn replace_by_namesake(&mut self, number: usize, namesake: usize) {
-        let paused = self.nodes[number].take();
+        let paused = self.net.nodes.remove(number).expect("it runs");
         self.start_with(namesake, number, |_, _| {});
         self.run(90_000);
-        self.nodes[number] = paused;
+        self.net.nodes.insert(number, paused);
         self.run(60_000);
     }
 
     /// Creates the puppets with these numbers. No node knows them yet.
     pub fn add_puppets(&mut self, numbers: std::ops::Range<usize>) {
-        self.nodes.resize_with(numbers.start, || None);
+        self.first_puppet = numbers.start;
         self.puppets = numbers.map(Puppet::new).collect();
     }
 
     /// Sends a datagram from a puppet to a node.
     pub fn send_as_puppet(&mut self, from: usize, to: usize, fill: impl FnOnce(&mut Writer<'_>)) {
-        let node = self.nodes[to].as_ref().expect("it runs");
-        self.datagrams.push_back((from, to, self.puppets[from - self.nodes.len()].datagram(node, fill)));
+        let bytes = self.puppets[from - self.first_puppet].datagram(&self.net.nodes[to], fill);
+        self.net.flying.push_back(Letter { sent_at: self.net.now, from: addr_of(from), to: addr_of(to), bytes });
     }
 
     /// Starts a node again from its last snapshot, with a wall clock that is ahead.
@@ -147,56 +169,37 @@ impl<'a> Network<'a> {
         let (zone, tags) = self.place;
         let identity = Identity { name, cluster: LABEL, addr: addr_of(number), boot, zone, tags };
         let mut node =
-            Node::new(self.params.clone().unsealed(), &identity, self.rng.next_u64(), self.now).expect("valid");
-        prepare(&mut node, self.now);
-        node.watch_prefix(self.now, b"").expect("the first watch");
+            Node::new(self.params.clone().unsealed(), &identity, self.rng.next_u64(), self.net.now).expect("valid");
+        prepare(&mut node, self.net.now);
+        node.watch_prefix(self.net.now, b"").expect("the first watch");
         if number < MEASURED {
             node.keep_snapshots();
         }
-        self.nodes[number] = Some(node);
+        self.net.nodes.insert(number, node);
         let seeds = if number == 0 { Vec::new() } else { vec![addr_of(0)] };
         self.command(number, "join", |node, now| node.join(now, &seeds)).expect("it is idle");
-    }
-
-    /// Calls a method of a node, and then takes its output.
-    pub fn command<T>(&mut self, number: usize, method: &'static str, call: impl FnOnce(&mut Node, Instant) -> T) -> T {
-        let result = self.call(number, method, call);
-        let mut buf = [0; 1_500];
-        while let Some(sent) = self.call(number, "poll_transmit", |node, now| node.poll_transmit(now, &mut buf)) {
-            let to = number_of(sent.to);
-            if (number < self.cut) == (to < self.cut) && self.rng.below(100) >= self.loss_percent {
-                self.datagrams.push_back((number, to, buf[..sent.len].to_vec()));
-            }
-        }
-        let node = self.nodes[number].as_mut().expect("it runs");
-        while node.poll_event().is_some() || node.poll_notice().is_some() {}
-        result
-    }
-
-    fn call<T>(&mut self, number: usize, method: &'static str, call: impl FnOnce(&mut Node, Instant) -> T) -> T {
-        let (node, now) = (self.nodes[number].as_mut().expect("it runs"), self.now);
-        if number >= MEASURED {
-            return call(node, now);
-        }
-        let (mut call, mut result) = (Some(call), None);
-        let cost = self.meter.measure(node, &mut |node| result = call.take().map(|call| call(node, now)));
-        self.calls.push(Call { phase: self.phase, method, cost });
-        result.expect("the meter makes the call")
     }
 
     /// Lets time pass.
     pub fn run(&mut self, millis: u64) {
         for _ in 0..millis {
-            self.now += Span::millis(1);
-            for (from, to, bytes) in std::mem::take(&mut self.datagrams) {
-                if let Some(nth) = to.checked_sub(self.nodes.len()) {
-                    let ack = self.nodes[from].as_ref().and_then(|node| self.puppets[nth].answer(node, &bytes));
-                    self.datagrams.extend(ack.map(|ack| (to, from, ack)));
-                } else if self.nodes[to].is_some() {
-                    self.command(to, "receive", |node, now| node.receive(now, addr_of(from), &bytes));
+            self.net.now += Span::millis(1);
+            for letter in std::mem::take(&mut self.net.flying) {
+                let Some(nth) = number_of(letter.to).checked_sub(self.first_puppet) else {
+                    self.deliver(&letter);
+                    continue;
+                };
+                let sender = self.net.nodes.get(number_of(letter.from));
+                if let Some(bytes) = sender.and_then(|node| self.puppets[nth].answer(node, &letter.bytes)) {
+                    self.net.flying.push_back(Letter {
+                        sent_at: self.net.now,
+                        from: letter.to,
+                        to: letter.from,
+                        bytes,
+                    });
                 }
             }
-            for number in 0..self.nodes.len() {
+            for number in 0..self.first_puppet {
                 self.run_timers(number);
             }
         }
@@ -204,9 +207,9 @@ impl<'a> Network<'a> {
 
     fn run_timers(&mut self, number: usize) {
         for _ in 0..TICKS_PER_MS {
-            let Some(node) = &self.nodes[number] else { return };
+            let Some(node) = self.net.nodes.get(number) else { return };
             let [ticks, stores] =
-                [node.poll_timeout(), node.snapshot_due()].map(|due| due.is_some_and(|at| at <= self.now));
+                [node.poll_timeout(), node.snapshot_due()].map(|due| due.is_some_and(|at| at <= self.net.now));
             if !ticks && !stores {
                 return;
             }
@@ -228,7 +231,7 @@ impl<'a> Network<'a> {
     }
 
     fn wall_ms(&self) -> u64 {
-        WALL_MS + self.now.as_nanos() / 1_000_000
+        WALL_MS + self.net.now.as_nanos() / 1_000_000
     }
 
     /// Writes a shared key.
@@ -271,7 +274,7 @@ impl<'a> Network<'a> {
         let has_agreed = (0..3_000).any(|_| {
             self.run(100);
             let first = self.node(0).state_root();
-            self.nodes.iter().flatten().all(|node| node.state_root() == first && node.is_ready())
+            self.net.nodes.iter().all(|node| node.state_root() == first && node.is_ready())
         });
         assert!(has_agreed, "the nodes do not agree after \"{}\"", self.phase);
     }

@@ -5,9 +5,10 @@ use std::net::SocketAddr;
 
 use bruit::internals::Rng;
 use bruit::internals::wire::{
-    Binding, Claim, Datagram, Header, Kind, MIN_MAX_DATAGRAM, Profile, RawAck, RawClaim, Section, State, Writer,
+    Binding, Claim, Datagram, Kind, MIN_MAX_DATAGRAM, Profile, RawAck, RawClaim, Section, State, Writer,
 };
 use bruit::{BootId, ClusterKey, Incarnation, Node, NodeId};
+use bruit_sim::{Envelope, Sender};
 
 pub const LABEL: &str = "long";
 /// The zones of the puppets, in turn.
@@ -28,7 +29,7 @@ pub struct Puppet {
     number: usize,
     name: String,
     boot: BootId,
-    counter: u32,
+    counter: u64,
     pub incarnation: Incarnation,
     pub state: State,
     pub is_silent: bool,
@@ -74,24 +75,12 @@ impl Puppet {
     /// Returns a datagram of this puppet to a node. It begins with the puppet's profile.
     pub fn datagram(&mut self, to: &Node, fill: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
         self.counter += 1;
-        let (cluster, receiver) = (ClusterKey::from_label(LABEL), to.me().boot);
-        let header = Header {
-            cluster: cluster.tag(),
-            sender: NodeId::from_name(&self.name),
-            boot_tag: self.boot.tag(),
-            intro: Some((self.boot.high(), 0)),
-            receiver: Some(receiver.short()),
-            counter: self.counter,
-            membership: to.membership_fingerprint() as u32,
-            rumors: Header::part(to.rumor_root(), self.counter),
-            state: Header::part(to.state_root(), self.counter),
-        };
-        let mut buf = [0; MIN_MAX_DATAGRAM];
-        let mut writer = Writer::sealed_by(None, &mut buf, MIN_MAX_DATAGRAM, &header).expect("a whole datagram");
-        assert!(self.write_profile(&mut writer));
-        fill(&mut writer);
-        let len = writer.finish(&Binding { cluster, sender: self.boot, receiver: Some(receiver), counter_high: 0 });
-        buf[..len].to_vec()
+        let from = Sender { id: NodeId::from_name(&self.name), boot: self.boot, addr: addr_of(self.number) };
+        let envelope = Envelope::new(to.cluster(), from, to.me().boot).with_fingerprints_of(to);
+        Envelope { introduces: true, counter: self.counter, ..envelope }.write(MIN_MAX_DATAGRAM, |writer| {
+            assert!(self.write_profile(writer));
+            fill(writer);
+        })
     }
 
     /// Returns the ack, if the datagram of a node has a ping.

@@ -10,6 +10,7 @@ use bruit::{
 
 use super::network::{Meter, Network};
 use super::puppets::addr_of;
+use crate::common::bare::Driver;
 
 /// The numbers of the two puppets. The first one sends, and the second one falls silent.
 const SENDER: usize = 2;

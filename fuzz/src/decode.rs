@@ -7,12 +7,12 @@
 use bruit::internals::wire::{
     Datagram, Header, Kind, MAX_MAX_DATAGRAM, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, Sections, Writer,
 };
+use bruit_sim::Writable;
+use bruit_sim::passing::CHECKSUM_BYTES;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::open::{binding_at_receiver, open};
-use crate::record::Record;
-
-const CHECK: usize = 8;
+use crate::common::open::{binding_at_receiver, open};
+use crate::common::record::Record;
 
 /// Runs one input of the fuzzer.
 pub fn run(input: &[u8]) {
@@ -24,7 +24,7 @@ pub fn run(input: &[u8]) {
     }
     let Ok((header, records)) = open(&datagram) else { return };
     let overhead = if header.intro.is_some() { OVERHEAD_INTRO } else { OVERHEAD };
-    let body = &datagram[overhead - CHECK..datagram.len() - CHECK];
+    let body = &datagram[overhead - CHECKSUM_BYTES..datagram.len() - CHECKSUM_BYTES];
     if let Ok(sections) = Sections::check(body) {
         let _may_be_invalid = bruit::internals::extensions::check(sections);
     }
@@ -39,7 +39,7 @@ pub fn run(input: &[u8]) {
 /// Replaces the end of the datagram by a checksum that the receiver accepts, if the receiver knows the sender.
 fn fit_checksum(datagram: &mut [u8]) {
     let Ok(binding) = Datagram::parse(datagram).and_then(|parsed| binding_at_receiver(&parsed.header)) else { return };
-    let Some((covered, check)) = datagram.split_last_chunk_mut::<CHECK>() else { return };
+    let Some((covered, check)) = datagram.split_last_chunk_mut::<CHECKSUM_BYTES>() else { return };
     *check = xxh3_64_with_seed(covered, binding.seed()).to_le_bytes();
 }
 

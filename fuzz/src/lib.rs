@@ -14,13 +14,9 @@ pub mod requests;
 #[path = "../../tests/common"]
 mod common {
     pub mod cast;
-    pub mod envelope;
     pub mod generate;
     pub mod open;
     pub mod params;
     pub mod record;
-    pub mod reseal;
     pub mod seal_bytes;
 }
-
-use common::{cast, envelope, generate, open, record, reseal, seal_bytes};

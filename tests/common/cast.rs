@@ -3,7 +3,8 @@
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use bruit::{BootId, NodeId};
+use bruit::{BootId, ClusterKey, NodeId};
+use bruit_sim::{Envelope, Sender};
 
 /// A node in a test, with a fixed identity.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -21,6 +22,19 @@ impl Actor {
 
     pub fn id(&self) -> NodeId {
         NodeId::from_name(self.name)
+    }
+
+    pub fn sender(&self) -> Sender {
+        Sender { id: self.id(), boot: self.boot, addr: self.addr }
+    }
+
+    /// Returns the envelope of a datagram with this packet counter, in which the actor introduces itself to `CAST[0]`.
+    pub fn envelope(&self, counter: u64) -> Envelope {
+        Envelope {
+            introduces: true,
+            counter,
+            ..Envelope::new(ClusterKey::from_label(LABEL), self.sender(), CAST[0].boot)
+        }
     }
 }
 

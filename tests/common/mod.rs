@@ -3,14 +3,13 @@
 
 // Datagrams.
 pub mod cast;
-pub mod envelope;
 pub mod generate;
 pub mod open;
 pub mod record;
-pub mod reseal;
 pub mod seal_bytes;
 
 // Nodes and clusters.
+pub mod bare;
 pub mod clusters;
 pub mod in_memory;
 pub mod pair;

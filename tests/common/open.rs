@@ -1,7 +1,8 @@
 //! Reads datagrams in tests as a receiver does, with all checks in the right order.
 
 use bruit::internals::wire::{Binding, Datagram, Header};
-use bruit::{ClusterKey, DropReason};
+use bruit::{BootId, ClusterKey, DropReason};
+use bruit_sim::Envelope;
 
 use super::cast::{CAST, LABEL};
 use super::record::Record;
@@ -13,6 +14,13 @@ pub fn open(bytes: &[u8]) -> Result<(Header, Vec<Record>), DropReason> {
     let binding = binding_at_receiver(&datagram.header)?;
     let sections = datagram.open(&binding)?;
     Ok((datagram.header, Record::all(sections)))
+}
+
+/// Returns the records of an unsealed datagram of the node `CAST[0]`, as the process `receiver` reads them.
+pub fn open_at(receiver: BootId, bytes: &[u8]) -> Result<Vec<Record>, DropReason> {
+    let datagram = Datagram::parse(bytes)?;
+    let binding = Envelope { to: datagram.header.receiver.map(|_| receiver), ..CAST[0].envelope(0) }.binding();
+    datagram.open(&binding).map(Record::all)
 }
 
 /// Returns the values from which the node `CAST[0]` computes the checksum's seed for a datagram with this header.

@@ -10,6 +10,7 @@ use bruit::internals::wire::{
     RumorIds, STATE_BUCKETS, Section, Sections, StateEntry, StateHead, StatePoint, StateWant, Writer,
 };
 use bruit::{BootId, Class, Incarnation, NodeId, RumorId, Span, Topic};
+use bruit_sim::Writable;
 
 /// A record from a section of a datagram, with copies of all its fields.
 #[derive(Clone, Debug, PartialEq)]
@@ -140,74 +141,6 @@ impl Record {
         })
     }
 
-    /// Adds the record to a datagram. Returns `false`, and writes nothing, if the record does not fit or its kind is
-    /// unknown.
-    pub fn push(&self, writer: &mut Writer<'_>) -> bool {
-        let Some(kind) = self.kind() else { return false };
-        match self {
-            Self::Ping { nonce } => writer.push(kind, &RawPing { nonce: (*nonce).into() }),
-            Self::Ack { nonce } => writer.push(kind, &RawAck { nonce: (*nonce).into() }),
-            Self::PingRequest { target, boot_tag, nonce, budget } => {
-                writer.push(kind, &RawPingRequest::new(*target, *boot_tag, *nonce, *budget))
-            }
-            Self::Nack { nonce, reason } => writer.push(kind, &RawNack::new(*nonce, *reason)),
-            Self::Claim(claim) => writer.push(kind, &RawClaim::new(claim)),
-            Self::Profile(member) => member.profile().write(writer),
-            Self::Leave { incarnation, nonce } => writer.push(kind, &RawLeave::new(*incarnation, *nonce)),
-            Self::Hello(hello) => writer.push(kind, &RawHello::new(hello)),
-            Self::Cookie(cookie) => writer.push(kind, &RawCookie::new(cookie)),
-            Self::PageRequest { nonce, cookie, cursor, pages } => {
-                writer.push(kind, &RawPageRequest::new(*nonce, *cookie, *cursor, *pages))
-            }
-            Self::Page { nonce, cursor, next, end } => writer.push(kind, &RawPage::new(*nonce, *cursor, *next, *end)),
-            Self::Whois { counter } => writer.push(kind, &RawWhois { counter: (*counter).into() }),
-            Self::Sums(sums) => writer.push(kind, &RawSums { sums: sums.map(Into::into) }),
-            Self::StateSums { salt, marks } => {
-                writer.push(kind, &RawStateSums { salt: (*salt).into(), marks: marks.map(Into::into) })
-            }
-            Self::Listing { first, last, claims } => {
-                let size = size_of::<RawListing>() + claims.len() * size_of::<RawClaim>();
-                // Write either the whole listing or nothing. If members were cut off, the receiver would conclude that
-                // the sender does not know them.
-                size <= writer.room(kind)
-                    && writer.push(kind, &RawListing::new(*first, *last))
-                    && claims.iter().all(|claim| writer.extend(kind, &RawClaim::new(claim)))
-            }
-            Self::Want(id) => writer.push(kind, &RawWant::new(*id)),
-            Self::Rumor(heard) => heard.rumor().write(writer),
-            Self::Digest(digest) => writer.push(kind, &RawDigest::new(digest)),
-            Self::Feedback(ids) | Self::RumorWant(ids) => writer.push(kind, &RawRumorIds::new(ids)),
-            Self::RumorSync { nonce, from } => {
-                writer.push(kind, &RawRumorSync { nonce: (*nonce).into(), from: from.as_u64().into() })
-            }
-            Self::RumorPage { nonce, first, last, digests } => {
-                let size = size_of::<RawRumorPage>() + digests.len() * size_of::<RawDigest>();
-                // Write either the whole page or nothing. If digests were cut off, the receiver would conclude that the
-                // sender has no rumors of these origins.
-                size <= writer.room(kind)
-                    && writer.push(kind, &RawRumorPage::new(*nonce, *first, *last))
-                    && digests.iter().all(|digest| writer.extend(kind, &RawDigest::new(digest)))
-            }
-            Self::StateListing { head, logs } => head.write(logs, writer),
-            Self::StateWant(want) => writer.push(kind, &RawStateWant::new(want)),
-            Self::StatePage { head, entries } => write_page(head, entries, writer),
-            Self::StateWalk { nonce, cookie, from, datagrams } => {
-                writer.push(kind, &RawStateWalk::new(*nonce, *cookie, *from, *datagrams))
-            }
-            Self::StateSpan { nonce, from, to, part, parts } => {
-                writer.push(kind, &RawStateSpan::new(*nonce, (*from, *to), (*part, *parts)))
-            }
-            Self::Survey { nonce, owner, life: generation } => {
-                writer.push(kind, &RawSurvey::new(*nonce, *owner, *generation))
-            }
-            Self::Surveyed { nonce, progress, readiness } => {
-                writer.push(kind, &RawSurveyed::new(*nonce, progress).with_readiness(*readiness))
-            }
-            Self::Averages { tone, numbers } => write_averages(*tone, numbers, writer),
-            Self::Unknown(_) => false,
-        }
-    }
-
     /// Returns the records of all sections of a datagram, in their order.
     pub fn all(sections: Sections<'_>) -> Vec<Self> {
         let mut records = Vec::new();
@@ -321,6 +254,76 @@ impl Record {
     fn span(raw: &RawStateSpan) -> Self {
         let (part, parts) = raw.part();
         Self::StateSpan { nonce: raw.nonce(), from: raw.from(), to: raw.to(), part, parts }
+    }
+}
+
+impl Writable for Record {
+    /// Adds the record to a datagram. Returns `false`, and writes nothing, if the record does not fit or its kind is
+    /// unknown.
+    fn push(&self, writer: &mut Writer<'_>) -> bool {
+        let Some(kind) = self.kind() else { return false };
+        match self {
+            Self::Ping { nonce } => writer.push(kind, &RawPing { nonce: (*nonce).into() }),
+            Self::Ack { nonce } => writer.push(kind, &RawAck { nonce: (*nonce).into() }),
+            Self::PingRequest { target, boot_tag, nonce, budget } => {
+                writer.push(kind, &RawPingRequest::new(*target, *boot_tag, *nonce, *budget))
+            }
+            Self::Nack { nonce, reason } => writer.push(kind, &RawNack::new(*nonce, *reason)),
+            Self::Claim(claim) => writer.push(kind, &RawClaim::new(claim)),
+            Self::Profile(member) => member.profile().write(writer),
+            Self::Leave { incarnation, nonce } => writer.push(kind, &RawLeave::new(*incarnation, *nonce)),
+            Self::Hello(hello) => writer.push(kind, &RawHello::new(hello)),
+            Self::Cookie(cookie) => writer.push(kind, &RawCookie::new(cookie)),
+            Self::PageRequest { nonce, cookie, cursor, pages } => {
+                writer.push(kind, &RawPageRequest::new(*nonce, *cookie, *cursor, *pages))
+            }
+            Self::Page { nonce, cursor, next, end } => writer.push(kind, &RawPage::new(*nonce, *cursor, *next, *end)),
+            Self::Whois { counter } => writer.push(kind, &RawWhois { counter: (*counter).into() }),
+            Self::Sums(sums) => writer.push(kind, &RawSums { sums: sums.map(Into::into) }),
+            Self::StateSums { salt, marks } => {
+                writer.push(kind, &RawStateSums { salt: (*salt).into(), marks: marks.map(Into::into) })
+            }
+            Self::Listing { first, last, claims } => {
+                let size = size_of::<RawListing>() + claims.len() * size_of::<RawClaim>();
+                // Write either the whole listing or nothing. If members were cut off, the receiver would conclude that
+                // the sender does not know them.
+                size <= writer.room(kind)
+                    && writer.push(kind, &RawListing::new(*first, *last))
+                    && claims.iter().all(|claim| writer.extend(kind, &RawClaim::new(claim)))
+            }
+            Self::Want(id) => writer.push(kind, &RawWant::new(*id)),
+            Self::Rumor(heard) => heard.rumor().write(writer),
+            Self::Digest(digest) => writer.push(kind, &RawDigest::new(digest)),
+            Self::Feedback(ids) | Self::RumorWant(ids) => writer.push(kind, &RawRumorIds::new(ids)),
+            Self::RumorSync { nonce, from } => {
+                writer.push(kind, &RawRumorSync { nonce: (*nonce).into(), from: from.as_u64().into() })
+            }
+            Self::RumorPage { nonce, first, last, digests } => {
+                let size = size_of::<RawRumorPage>() + digests.len() * size_of::<RawDigest>();
+                // Write either the whole page or nothing. If digests were cut off, the receiver would conclude that the
+                // sender has no rumors of these origins.
+                size <= writer.room(kind)
+                    && writer.push(kind, &RawRumorPage::new(*nonce, *first, *last))
+                    && digests.iter().all(|digest| writer.extend(kind, &RawDigest::new(digest)))
+            }
+            Self::StateListing { head, logs } => head.write(logs, writer),
+            Self::StateWant(want) => writer.push(kind, &RawStateWant::new(want)),
+            Self::StatePage { head, entries } => write_page(head, entries, writer),
+            Self::StateWalk { nonce, cookie, from, datagrams } => {
+                writer.push(kind, &RawStateWalk::new(*nonce, *cookie, *from, *datagrams))
+            }
+            Self::StateSpan { nonce, from, to, part, parts } => {
+                writer.push(kind, &RawStateSpan::new(*nonce, (*from, *to), (*part, *parts)))
+            }
+            Self::Survey { nonce, owner, life: generation } => {
+                writer.push(kind, &RawSurvey::new(*nonce, *owner, *generation))
+            }
+            Self::Surveyed { nonce, progress, readiness } => {
+                writer.push(kind, &RawSurveyed::new(*nonce, progress).with_readiness(*readiness))
+            }
+            Self::Averages { tone, numbers } => write_averages(*tone, numbers, writer),
+            Self::Unknown(_) => false,
+        }
     }
 }
 

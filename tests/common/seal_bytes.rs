@@ -6,26 +6,25 @@ use aegis::aegis256::Aegis256;
 use bruit::internals::TAG_LEN;
 use bruit::internals::wire::{FLAG_INTRO, OVERHEAD, OVERHEAD_INTRO, SUITE_SEALED};
 use bruit::seal::Key;
-
-use super::envelope::Envelope;
-use super::reseal::CHECK;
+use bruit_sim::Envelope;
+use bruit_sim::passing::CHECKSUM_BYTES;
 
 /// Returns the length of the header of a datagram.
 fn header_len(bytes: &[u8]) -> usize {
     let introduces = bytes.get(4).is_some_and(|flags| flags & FLAG_INTRO != 0);
     let overhead = if introduces { OVERHEAD_INTRO } else { OVERHEAD };
-    overhead - CHECK
+    overhead - CHECKSUM_BYTES
 }
 
 /// Returns the sections that the sealed form of an unsealed datagram has.
 pub fn sections(unsealed: &[u8]) -> &[u8] {
-    unsealed.get(header_len(unsealed)..unsealed.len().saturating_sub(CHECK)).unwrap_or_default()
+    unsealed.get(header_len(unsealed)..unsealed.len().saturating_sub(CHECKSUM_BYTES)).unwrap_or_default()
 }
 
 /// Returns the sealed form of an unsealed datagram, with the same header and sections. If the datagram is too short for
 /// a header, returns it as it is.
 pub fn seal(unsealed: &[u8], envelope: &Envelope, secret: &[u8; 32]) -> Vec<u8> {
-    let mut bytes = unsealed[..unsealed.len().saturating_sub(CHECK)].to_vec();
+    let mut bytes = unsealed[..unsealed.len().saturating_sub(CHECKSUM_BYTES)].to_vec();
     let Some((header, sections)) = bytes.split_at_mut_checked(header_len(unsealed)) else { return unsealed.to_vec() };
     header[2..4].copy_from_slice(&[SUITE_SEALED, Key::from_bytes(secret).id().get()]);
 

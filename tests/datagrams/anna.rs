@@ -3,10 +3,10 @@
 
 use bruit::wire::MIN_MAX_DATAGRAM;
 use bruit::{Config, Identity, Input, Instant, Limits, Node, Params, Profile};
+use bruit_sim::Envelope;
 
 use super::golden;
 use crate::common::cast::{Actor, CAST, LABEL};
-use crate::common::envelope::Envelope;
 use crate::common::params::{identity, params_with};
 use crate::common::record::Record;
 
@@ -44,14 +44,13 @@ pub fn with_one_member() -> Node {
 }
 
 pub fn introduce(node: &mut Node, who: Actor) {
-    let introduction = Envelope { introduces: true, counter: 1, ..from(who) };
     let records = [Record::Ping { nonce: 1 }, Record::Profile(golden::profile(&who))];
-    feed(node, &introduction.seal(&records, MIN_MAX_DATAGRAM).0);
+    feed(node, &who.envelope(1).seal(&records, MIN_MAX_DATAGRAM).0);
     drain(node);
 }
 
 pub fn from(from: Actor) -> Envelope {
-    Envelope { from, to: Some(CAST[0].boot), introduces: false, counter: 2, membership: 0, state: 0 }
+    Envelope { introduces: false, ..from.envelope(2) }
 }
 
 pub fn feed(node: &mut Node, bytes: &[u8]) {

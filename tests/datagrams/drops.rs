@@ -1,26 +1,19 @@
 //! Sends invalid datagrams to a real node: one for each reason to drop a datagram, and copies of valid datagrams with
 //! one flipped bit. The node must drop each of them for the right reason, and none may change its state (R20).
 
-use bruit::internals::wire::{Datagram, Kind, MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD, SECTION_HEADER, StateHead};
+use bruit::internals::wire::{Datagram, Kind, MIN_MAX_DATAGRAM, OVERHEAD, SECTION_HEADER, StateHead};
 use bruit::{BootId, DropReason, Input, Node, NodeId};
+use bruit_histories::swarm::junk_from;
+use bruit_sim::Envelope;
+use bruit_sim::passing::CHECKSUM_BYTES;
 
 use super::anna::{drain, feed, from, idle, introduce, with_one_member};
 use super::golden;
 use crate::common::cast::{Actor, CAST};
-use crate::common::envelope::Envelope;
 use crate::common::record::Record;
-use crate::common::reseal::{CHECK, reseal};
 
 fn ping(envelope: Envelope) -> Vec<u8> {
     envelope.seal(&[Record::Ping { nonce: 5 }], MIN_MAX_DATAGRAM).0
-}
-
-/// Returns a ping in which one byte is changed. Its checksum is valid nevertheless.
-fn altered(at: usize, value: u8) -> Vec<u8> {
-    let mut bytes = ping(from(CAST[1]));
-    bytes[at] = value;
-    reseal(&mut bytes, &from(CAST[1]));
-    bytes
 }
 
 /// Reads a datagram that the node under test sent to a receiver whose boot id it did not know.
@@ -40,49 +33,14 @@ fn dropped(node: &Node) -> Vec<(DropReason, u64)> {
     DropReason::ALL.iter().map(|reason| (*reason, node.counters().dropped(*reason))).filter(|(_, n)| *n > 0).collect()
 }
 
-/// Returns a datagram that every node drops for `reason`, or `None` if the reason depends on the state of the node.
-fn unread(reason: DropReason) -> Option<Vec<u8>> {
-    let member = from(CAST[1]);
-    let stranger = Envelope { introduces: true, ..from(CAST[5]) };
-    let other_start = BootId::from_u64(0x7777_7777_7777_7777);
-    let page_request = Record::PageRequest { nonce: 1, cookie: 1, cursor: 0, pages: 1 };
-    Some(match reason {
-        DropReason::Short => ping(member)[..OVERHEAD - 1].to_vec(),
-        DropReason::Long => vec![0xb7; MAX_MAX_DATAGRAM + 1],
-        DropReason::NotBruit => b"GET / HTTP/1.1\r\nHost: example.org\r\n\r\n".to_vec(),
-        DropReason::UnknownVersion => altered(1, 9),
-        DropReason::UnknownSuite => altered(2, 9),
-        DropReason::ReservedBits => altered(5, 9),
-        DropReason::WrongCluster => altered(8, !ping(member)[8]),
-        DropReason::FromSelf => ping(from(CAST[0])),
-        DropReason::UnknownSender => ping(from(CAST[5])),
-        DropReason::SenderOtherLife => ping(from(Actor { boot: other_start, ..CAST[1] })),
-        DropReason::OtherLife => ping(Envelope { to: Some(other_start), ..member }),
-        DropReason::Corrupt => {
-            let mut bytes = ping(member);
-            let last = bytes.len() - CHECK - 1;
-            bytes[last] ^= 1;
-            bytes
-        }
-        DropReason::BadSection => altered(OVERHEAD - CHECK + 1, 2),
-        DropReason::BadRecord => {
-            let (mut bytes, _) = member.seal(&golden::records(Kind::Leave), MIN_MAX_DATAGRAM);
-            let last = bytes.len() - CHECK - 1;
-            bytes[last] = 1;
-            reseal(&mut bytes, &member);
-            bytes
-        }
-        DropReason::Unbound => ping(Envelope { to: None, ..stranger }),
-        DropReason::BadCookie => stranger.seal(&[page_request], MIN_MAX_DATAGRAM).0,
-        // These reasons depend on the state of the node, not on the datagram.
-        DropReason::NotRunning | DropReason::NoRoom | DropReason::OverBudget => return None,
-    })
-}
-
 #[test]
 fn bad_datagrams_are_dropped_without_effect() {
-    for &reason in DropReason::ALL {
-        let Some(bytes) = unread(reason) else { continue };
+    // The other reasons depend on the state of the node, not on the datagram.
+    let is_caused_by_datagram =
+        |reason: &&DropReason| !matches!(reason, DropReason::NotRunning | DropReason::NoRoom | DropReason::OverBudget);
+    let junk = |&reason| (reason, junk_from(from(CAST[1]), &with_one_member(), reason).remove(0));
+    let other_protocol = (DropReason::NotBruit, b"GET / HTTP/1.1\r\nHost: example.org\r\n\r\n".to_vec());
+    for (reason, bytes) in DropReason::ALL.iter().filter(is_caused_by_datagram).map(junk).chain([other_protocol]) {
         let mut node = with_one_member();
         let (members, sections, news) = state(&node);
         feed(&mut node, &bytes);
@@ -110,7 +68,7 @@ fn unknown_senders_get_a_short_whois() {
     assert!(answer.len() <= question.len());
     assert_eq!(read_unbound(answer), [Record::Whois { counter: 2 }]);
 
-    feed(&mut node, &from(CAST[5]).seal(&[], MIN_MAX_DATAGRAM).0);
+    feed(&mut node, &from(CAST[5]).write(MIN_MAX_DATAGRAM, |_| ()));
     assert_eq!(drain(&mut node).len(), 0, "a datagram that says nothing is shorter than the question");
 }
 
@@ -151,7 +109,7 @@ fn a_wrong_start_triggers_an_introduction() {
 #[test]
 fn unbound_datagrams_introduce_only_the_sender() {
     let unbound = |records: &[Record]| {
-        let envelope = Envelope { from: CAST[5], to: None, introduces: true, counter: 1, membership: 0, state: 0 };
+        let envelope = Envelope { to: None, ..CAST[5].envelope(1) };
         envelope.seal(records, MIN_MAX_DATAGRAM).0
     };
     let profile = |actor: &Actor| Record::Profile(golden::profile(actor));
@@ -193,7 +151,7 @@ fn excess_answers_never_block_probes() {
 #[test]
 fn strangers_have_an_answer_budget() {
     let mut node = with_one_member();
-    let hello = Envelope { from: CAST[5], to: None, introduces: true, counter: 1, membership: 0, state: 0 };
+    let hello = Envelope { to: None, ..CAST[5].envelope(1) };
     let (hello, _) = hello.seal(&golden::records(Kind::Hello), MIN_MAX_DATAGRAM);
     let answered: usize = (0..100)
         .map(|_| {
@@ -230,9 +188,7 @@ fn flipped_bits_never_reach_the_node() {
 fn unknown_sections_are_skipped_and_counted() {
     let mut node = with_one_member();
     let mut bytes = ping(from(CAST[1]));
-    let end = bytes.len() - CHECK;
-    bytes.splice(end..end, [250, 3, 2, 0, 0xff, 0xff]);
-    reseal(&mut bytes, &from(CAST[1]));
+    from(CAST[1]).append(&mut bytes, &[250, 3, 2, 0, 0xff, 0xff]);
     feed(&mut node, &bytes);
     assert_eq!((node.counters().unknown_sections, node.counters().received(Kind::Ping)), (1, 2));
     assert_eq!(dropped(&node), []);
@@ -242,10 +198,10 @@ fn unknown_sections_are_skipped_and_counted() {
 /// Reads a datagram with one page of the replicated state. Returns where its entries are, and the positions of all
 /// bytes that belong to the age of an entry.
 fn entries_and_ages(bytes: &[u8]) -> (core::ops::Range<usize>, Vec<usize>) {
-    let first = OVERHEAD - CHECK + SECTION_HEADER + 40;
+    let first = OVERHEAD - CHECKSUM_BYTES + SECTION_HEADER + 40;
     let mut ages = Vec::new();
     let mut at = first;
-    while at < bytes.len() - CHECK {
+    while at < bytes.len() - CHECKSUM_BYTES {
         let (flags, key, value) = (bytes[at], usize::from(bytes[at + 1]), usize::from(bytes[at + 2]));
         let has = |flag: u8, len: usize| if flags & flag == 0 { 0 } else { len };
         let age = at + 6 + has(0x80, 6);
@@ -292,7 +248,7 @@ fn corrupt_entries_are_never_stored() {
     for at in entries.filter(|at| !ages.contains(at)) {
         for bit in 0..8 {
             bytes[at] ^= 1 << bit;
-            reseal(&mut bytes, &from(CAST[1]));
+            from(CAST[1]).reseal(&mut bytes);
             let (held, pages, _) = told(&bytes);
             assert_eq!((held, pages), (0, 0), "byte {at}, bit {bit}");
             bytes[at] ^= 1 << bit;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use bruit::internals::Rng;
 use bruit::wire::{Kind, MIN_MAX_DATAGRAM};
 use bruit::{Class, Counters, DropReason, Event, Input, Instant, Node, NodeId, Order, Phase, RumorId, Span, Topic};
+use bruit_sim::Envelope;
+use bruit_sim::passing::CHECKSUM_BYTES;
 
 use super::anna;
 use super::rumor_letters::opened;
 use crate::common::cast::CAST;
-use crate::common::envelope::Envelope;
 use crate::common::record::{Heard, Record};
-use crate::common::reseal::{CHECK, reseal};
 
 /// A node, and the one other member of its cluster, whose datagrams the test writes.
 struct Pair {
@@ -120,7 +120,7 @@ fn compare_with_passed(seed: u64) -> Counters {
             let at = rng.below(bytes.len() as u32) as usize;
             bytes[at] ^= 1 << rng.below(8);
             if rng.below(2) == 0 {
-                reseal(&mut bytes, &direct.envelope());
+                direct.envelope().reseal(&mut bytes);
             }
         }
         direct.receive_bytes(&bytes);
@@ -177,7 +177,7 @@ fn passed_datagrams_have_the_same_effect_on_a_second_event_loop() {
     for (case, records) in cases {
         let mut bytes = direct.write(&records);
         bytes[EVENT_LOOP_AT] = 1;
-        reseal(&mut bytes, &direct.envelope());
+        direct.envelope().reseal(&mut bytes);
         direct.receive_bytes(&bytes);
         passed.node.on_passed_datagram(passed.now, CAST[1].addr, &bytes);
         assert_eq!(direct.outcome(), passed.outcome(), "{case}");
@@ -246,9 +246,9 @@ fn no_damaged_bit_of_a_duplicate_has_an_effect() {
 fn a_section_without_rumors_is_no_duplicate() {
     let mut pair = Pair::new();
     let mut bytes = pair.write(&[]);
-    let sections_at = bytes.len() - CHECK;
+    let sections_at = bytes.len() - CHECKSUM_BYTES;
     bytes.splice(sections_at..sections_at, [Kind::Rumors.code(), 1, 0, 0]);
-    reseal(&mut bytes, &pair.envelope());
+    pair.envelope().reseal(&mut bytes);
     pair.receive_bytes(&bytes);
     assert_eq!((pair.discarded(), pair.node.counters().dropped(DropReason::BadRecord)), (0, 1));
 }

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use bruit::internals::wire::{Binding, Datagram, MIN_MAX_DATAGRAM};
-use bruit::{ClusterKey, Config, Input, Instant, Limits, Node, Profile};
+use bruit::internals::wire::MIN_MAX_DATAGRAM;
+use bruit::{Config, Input, Instant, Limits, Node, Profile};
+use bruit_sim::Envelope;
 
 use super::anna;
 use super::golden;
-use crate::common::cast::{Actor, CAST, LABEL};
-use crate::common::envelope::Envelope;
+use crate::common::cast::{Actor, CAST};
+use crate::common::open::open_at;
 use crate::common::params::params_with;
 use crate::common::record::Record;
 
@@ -49,12 +50,8 @@ impl Village {
         let mut records = Vec::new();
         while let Some(sent) = self.node.poll_transmit(self.now, &mut buf) {
             let to = *others.iter().find(|other| other.addr == sent.to).expect("nobody else is known");
-            let datagram = Datagram::parse(&buf[..sent.len]).expect("a good datagram");
-            let receiver = datagram.header.receiver.map(|_| to.boot);
-            let cluster = ClusterKey::from_label(LABEL);
-            let binding = Binding { cluster, sender: CAST[0].boot, receiver, counter_high: 0 };
-            let sections = datagram.open(&binding).expect("a good checksum");
-            records.extend(Record::all(sections).into_iter().map(|record| (to, record)));
+            let sent = open_at(to.boot, &buf[..sent.len]).expect("a good datagram");
+            records.extend(sent.into_iter().map(|record| (to, record)));
         }
         records
     }

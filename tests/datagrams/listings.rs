@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use bruit::internals::wire::{BUCKETS, Binding, Claim, Datagram, MIN_MAX_DATAGRAM, bucket_of};
-use bruit::{ClusterKey, Input, Instant, Node, NodeId, Profile, Span};
+use bruit::internals::wire::{BUCKETS, Claim, MIN_MAX_DATAGRAM, bucket_of};
+use bruit::{Input, Instant, Node, NodeId, Profile, Span};
+use bruit_sim::Envelope;
 
 use super::anna;
 use super::golden;
-use crate::common::cast::{CAST, LABEL};
-use crate::common::envelope::Envelope;
+use crate::common::cast::CAST;
+use crate::common::open::open_at;
 use crate::common::params::params;
 use crate::common::record::{Member, Record};
 
@@ -42,7 +43,7 @@ impl Comparison {
 
     /// Sends a record from `berta`, and notes the members that `anna` lists in its answer.
     fn tell(&mut self, record: Record) {
-        let [me, berta, ..] = CAST;
+        let berta = CAST[1];
         self.sent += 1;
         let (bytes, _) = Envelope { counter: self.sent, ..anna::from(berta) }.seal(&[record], MIN_MAX_DATAGRAM);
         self.node.handle_input(self.now, Input::Datagram { from: berta.addr, bytes: &bytes }).expect("a datagram");
@@ -51,11 +52,7 @@ impl Comparison {
             if sent.to != berta.addr {
                 continue;
             }
-            let datagram = Datagram::parse(&buf[..sent.len]).expect("a good datagram");
-            let receiver = datagram.header.receiver.map(|_| berta.boot);
-            let binding =
-                Binding { cluster: ClusterKey::from_label(LABEL), sender: me.boot, receiver, counter_high: 0 };
-            for record in Record::all(datagram.open(&binding).expect("a good checksum")) {
+            for record in open_at(berta.boot, &buf[..sent.len]).expect("a good datagram") {
                 if let Record::Listing { claims, .. } = record {
                     claims.iter().for_each(|claim| _ = self.lacking.remove(&claim.subject));
                 }

@@ -5,11 +5,11 @@ use bruit::internals::wire::{
     Datagram, Kind, LogDigest, MIN_MAX_DATAGRAM, RawStateListing, StateWant, state_bucket_of,
 };
 use bruit::{Mode, Node, NodeId};
+use bruit_sim::Envelope;
 
 use super::anna::{drain, feed, from, with_one_member};
 use super::golden;
 use crate::common::cast::CAST;
-use crate::common::envelope::Envelope;
 use crate::common::record::Record;
 
 fn say(node: &mut Node, record: Record) {

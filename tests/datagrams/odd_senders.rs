@@ -3,11 +3,11 @@
 
 use bruit::internals::wire::{Claim, Kind, MIN_MAX_DATAGRAM, State};
 use bruit::{Event, Incarnation, Input, Node, Profile};
+use bruit_sim::Envelope;
 
 use super::anna::{self, NOW};
 use super::golden;
 use crate::common::cast::{Actor, CAST};
-use crate::common::envelope::Envelope;
 use crate::common::params::params;
 use crate::common::record::{Member, Record};
 

@@ -2,11 +2,11 @@
 
 use bruit::internals::wire::{Claim, MIN_MAX_DATAGRAM, State};
 use bruit::{BootId, Config, Input, Instant, Limits, Node, Profile, Span};
+use bruit_sim::Envelope;
 
 use super::anna;
 use super::golden;
 use crate::common::cast::Actor;
-use crate::common::envelope::Envelope;
 use crate::common::params::params_with;
 use crate::common::record::{Member, Record};
 

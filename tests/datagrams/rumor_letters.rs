@@ -2,15 +2,15 @@
 //! members do not run: the tests write their datagrams.
 
 use bruit::internals::Rng;
-use bruit::internals::wire::{Binding, Claim, Datagram, Digest, Header, RumorIds, State};
+use bruit::internals::wire::{Claim, Datagram, Digest, Header, RumorIds, State};
 use bruit::{
-    BootId, Class, ClusterKey, Config, Event, Incarnation, Input, Instant, Limits, Node, Order, Profile, Publication,
-    RumorId, Span, Topic,
+    BootId, Class, Config, Event, Incarnation, Input, Instant, Limits, Node, Order, Profile, Publication, RumorId,
+    Span, Topic,
 };
 
 use super::anna::node_with;
-use crate::common::cast::{Actor, CAST, LABEL};
-use crate::common::envelope::Envelope;
+use crate::common::cast::{Actor, CAST};
+use crate::common::open::open_at;
 use crate::common::params::params_with;
 use crate::common::record::{Heard, Member, Record};
 
@@ -84,8 +84,7 @@ impl Desk {
     /// Gives the node a datagram, and leaves its answers in the outbox.
     fn hand(&mut self, from: Actor, records: &[Record]) {
         self.counter += 1;
-        let envelope =
-            Envelope { from, to: Some(CAST[0].boot), introduces: true, counter: self.counter, membership: 0, state: 0 };
+        let envelope = from.envelope(self.counter);
         let (bytes, fitting) = envelope.seal(records, self.node.params().max_datagram());
         assert_eq!(fitting, records.len());
         self.node.handle_input(self.now, Input::Datagram { from: from.addr, bytes: &bytes }).expect("never an error");
@@ -148,15 +147,9 @@ impl Desk {
 }
 
 pub fn opened(by: BootId, bytes: &[u8]) -> Vec<Record> {
-    let datagram = Datagram::parse(bytes).expect("a datagram");
-    let binding = Binding {
-        cluster: ClusterKey::from_label(LABEL),
-        sender: CAST[0].boot,
-        receiver: datagram.header.receiver.map(|_| by),
-        counter_high: 0,
-    };
+    Datagram::parse(bytes).expect("a datagram");
     // If the datagram is for an earlier instance of the receiver, it cannot be read, and has no records.
-    datagram.open(&binding).map(Record::all).unwrap_or_default()
+    open_at(by, bytes).unwrap_or_default()
 }
 
 fn profile(actor: Actor) -> Member {

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use bruit::internals::wire::{Binding, Claim, Datagram, MIN_MAX_DATAGRAM, State};
-use bruit::{BootId, ClusterKey, Incarnation, Input, Instant, Node, NodeId, Profile};
+use bruit::internals::wire::{Claim, MIN_MAX_DATAGRAM, State};
+use bruit::{BootId, Incarnation, Input, Instant, Node, NodeId, Profile};
 
 use super::anna::founder_with;
-use crate::common::cast::{CAST, LABEL};
-use crate::common::envelope::Envelope;
+use crate::common::cast::CAST;
+use crate::common::open::open_at;
 use crate::common::params::params;
 use crate::common::record::{Member, Record};
 
@@ -47,10 +47,8 @@ fn boot_at(addr: SocketAddr) -> BootId {
 fn tell(node: &mut Node, now: Instant, counter: &mut u64, mut records: &[Record]) {
     while !records.is_empty() {
         *counter += 1;
-        let (from, to) = (CAST[1], Some(CAST[0].boot));
-        let envelope = Envelope { from, to, introduces: true, counter: *counter, membership: 0, state: 0 };
-        let (bytes, fitting) = envelope.seal(records, MIN_MAX_DATAGRAM);
-        node.handle_input(now, Input::Datagram { from: from.addr, bytes: &bytes }).expect("never refused");
+        let (bytes, fitting) = CAST[1].envelope(*counter).seal(records, MIN_MAX_DATAGRAM);
+        node.handle_input(now, Input::Datagram { from: CAST[1].addr, bytes: &bytes }).expect("never refused");
         records = &records[fitting..];
     }
 }
@@ -60,18 +58,8 @@ fn sent(node: &mut Node, now: Instant) -> Vec<(SocketAddr, usize, Vec<Record>)> 
     let mut buf = [0; MIN_MAX_DATAGRAM];
     let mut all = Vec::new();
     while let Some(transmit) = node.poll_transmit(now, &mut buf) {
-        let datagram = Datagram::parse(&buf[..transmit.len]).expect("a header");
-        let binding = Binding {
-            cluster: ClusterKey::from_label(LABEL),
-            sender: CAST[0].boot,
-            receiver: datagram.header.receiver.map(|_| boot_at(transmit.to)),
-            counter_high: 0,
-        };
-        all.push((
-            transmit.to,
-            transmit.len,
-            Record::all(datagram.open(&binding).expect("bound to the one at that address")),
-        ));
+        let records = open_at(boot_at(transmit.to), &buf[..transmit.len]).expect("bound to the one at that address");
+        all.push((transmit.to, transmit.len, records));
     }
     all
 }

@@ -4,11 +4,11 @@ use core::net::SocketAddr;
 
 use bruit::wire::{Kind, MIN_MAX_DATAGRAM};
 use bruit::{BootId, DropReason, Input, Instant, Node, Phase, Span};
+use bruit_sim::Envelope;
 
 use super::anna::{NOW, feed, from, idle, with_one_member};
 use super::golden;
 use crate::common::cast::{CAST, LABEL};
-use crate::common::envelope::Envelope;
 use crate::common::params::identity;
 use crate::common::record::Record;
 

@@ -13,11 +13,11 @@ use std::sync::OnceLock;
 
 use bruit::internals::wire::{Binding, Header, Kind, MIN_MAX_DATAGRAM};
 use bruit::{ClusterKey, Incarnation};
+use bruit_sim::Envelope;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::golden;
 use crate::common::cast::{CAST, LABEL};
-use crate::common::envelope::Envelope;
 use crate::common::open::open;
 use crate::common::record::Record;
 
@@ -65,16 +65,8 @@ impl Golden {
 
 /// Returns all examples of docs/wire.md.
 fn goldens() -> Vec<Golden> {
-    let [anna, berta, ..] = CAST;
-    let known = Envelope {
-        from: berta,
-        to: Some(anna.boot),
-        introduces: false,
-        counter: 0x0000_0102,
-        membership: 0x5eed_f00d,
-        state: 0xaaaa_bbbb,
-    };
-    let unknown = Envelope { to: None, introduces: true, counter: 1, membership: 0, state: 0, ..known };
+    let known = Envelope { introduces: false, membership: 0x5eed_f00d, state: 0xaaaa_bbbb, ..CAST[1].envelope(0x0102) };
+    let unknown = Envelope { to: None, ..CAST[1].envelope(1) };
     let whole = |name, envelope, kind| Golden { name, envelope, records: golden::records(kind), is_whole: true };
     let section =
         |&kind: &Kind| Golden { name: kind.name(), envelope: known, records: golden::records(kind), is_whole: false };
@@ -202,8 +194,8 @@ fn documented_hashes_are_correct() {
 #[test]
 fn ping_and_ack_fit_104_bytes() {
     let [anna, berta, ..] = CAST;
-    let ping = Envelope { from: berta, to: Some(anna.boot), introduces: false, counter: 1, membership: 9, state: 0 };
-    let ack = Envelope { from: anna, to: Some(berta.boot), ..ping };
+    let ping = Envelope { introduces: false, membership: 9, ..berta.envelope(1) };
+    let ack = Envelope { from: anna.sender(), to: Some(berta.boot), ..ping };
     let len = |e: Envelope, r: Record| e.seal(&[r], MIN_MAX_DATAGRAM).0.len();
     assert!(len(ping, Record::Ping { nonce: 1 }) + len(ack, Record::Ack { nonce: 1 }) <= 104);
 }
@@ -211,8 +203,7 @@ fn ping_and_ack_fit_104_bytes() {
 #[test]
 fn only_introductions_carry_the_high_counter() {
     let [_, berta, ..] = CAST;
-    let envelope =
-        Envelope { from: berta, to: None, introduces: true, counter: 0xaaaa_bbbb_cccc_dddd, membership: 0, state: 0 };
+    let envelope = Envelope { to: None, ..berta.envelope(0xaaaa_bbbb_cccc_dddd) };
     let Header { intro, counter, boot_tag, .. } = envelope.header();
     assert_eq!((intro, counter, boot_tag), (Some((0x0b0b_4444, 0xaaaa_bbbb)), 0xcccc_dddd, 0x5555_6666));
     assert_eq!(Envelope { introduces: false, ..envelope }.header().intro, None);

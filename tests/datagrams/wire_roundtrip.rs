@@ -7,15 +7,15 @@ use bruit::internals::wire::{
     FLAG_BOUND, Kind, MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM, OVERHEAD, OVERHEAD_INTRO, SECTION_HEADER, StateHead,
     StatePoint,
 };
+use bruit_sim::Envelope;
+use bruit_sim::passing::CHECKSUM_BYTES;
 use quickcheck::{Gen, QuickCheck, Testable};
 
 use super::golden;
 use crate::common::cast::{self, CAST};
-use crate::common::envelope::Envelope;
 use crate::common::generate;
 use crate::common::open::open;
 use crate::common::record::{Record, Written};
-use crate::common::reseal::{CHECK, reseal};
 
 /// The seed of all generated inputs. It is fixed, so that a failure can be reproduced.
 const SEED: u64 = 2002;
@@ -26,23 +26,15 @@ fn check(tests: u64, property: impl Testable) {
 
 /// Returns the four forms of a header: with or without the sender's full boot id, and bound to a receiver or not.
 fn envelopes() -> [Envelope; 4] {
-    let known = Envelope {
-        from: CAST[1],
-        to: Some(CAST[0].boot),
-        introduces: false,
-        counter: 77,
-        membership: 0xfeed,
-        state: 0,
-    };
-    let stranger = Envelope { from: CAST[5], introduces: true, counter: 0x0000_0005_ffff_fff0, ..known };
+    let known = Envelope { introduces: false, membership: 0xfeed, ..CAST[1].envelope(77) };
+    let stranger = Envelope { membership: 0xfeed, ..CAST[5].envelope(0x0000_0005_ffff_fff0) };
     [known, stranger, Envelope { to: None, ..known }, Envelope { to: None, ..stranger }]
 }
 
 /// Returns a datagram with a valid checksum that has these bytes in the place of its sections.
 fn frame(envelope: &Envelope, sections: &[u8]) -> Vec<u8> {
-    let (mut bytes, _) = envelope.seal(&[], MIN_MAX_DATAGRAM);
-    bytes.splice(bytes.len() - CHECK..bytes.len() - CHECK, sections.iter().copied());
-    reseal(&mut bytes, envelope);
+    let mut bytes = envelope.write(MIN_MAX_DATAGRAM, |_| ());
+    envelope.append(&mut bytes, sections);
     bytes
 }
 
@@ -51,14 +43,14 @@ fn sections_of(envelope: &Envelope, records: &[Record]) -> Vec<u8> {
     let (bytes, fitting) = envelope.seal(records, MAX_MAX_DATAGRAM);
     assert_eq!(fitting, records.len());
     let overhead = if envelope.introduces { OVERHEAD_INTRO } else { OVERHEAD };
-    bytes[overhead - CHECK..bytes.len() - CHECK].to_vec()
+    bytes[overhead - CHECKSUM_BYTES..bytes.len() - CHECKSUM_BYTES].to_vec()
 }
 
 #[test]
 fn every_kind_survives_a_round_trip() {
     fn there_and_back(bytes: Vec<u8>) {
         for &kind in Kind::ALL {
-            let record = generate::record(&mut Unstructured::new(&bytes), kind).expect("any bytes will do");
+            let record = generate::record(&mut Unstructured::new(&bytes), &CAST, kind).expect("any bytes will do");
             for envelope in envelopes() {
                 let records = [record.clone()];
                 let (datagram, fitting) = envelope.seal(&records, MAX_MAX_DATAGRAM);
@@ -73,7 +65,7 @@ fn every_kind_survives_a_round_trip() {
 #[test]
 fn mixed_datagrams_survive_a_round_trip() {
     fn there_and_back(bytes: Vec<u8>) {
-        let records = generate::records(&mut Unstructured::new(&bytes), 40).expect("any bytes will do");
+        let records = generate::records(&mut Unstructured::new(&bytes), &CAST, 40).expect("any bytes will do");
         for max in [MIN_MAX_DATAGRAM, 1_472, MAX_MAX_DATAGRAM] {
             let envelope = envelopes()[bytes.len() % 4];
             let (datagram, fitting) = envelope.seal(&records, max);
@@ -158,12 +150,12 @@ fn unknown_sections_are_skipped() {
 #[test]
 fn malformed_headers_are_dropped() {
     let [known, introduced, unbound, _] = envelopes().map(|e| e.seal(&golden::records(Kind::Ping), MIN_MAX_DATAGRAM).0);
-    let header_only = OVERHEAD - CHECK;
+    let header_only = OVERHEAD - CHECKSUM_BYTES;
     let cases: [(&[u8], usize, u8, DropReason); 14] = [
         //  datagram    byte  new value  reason to drop it
         (&known[..header_only - 1], 0, known[0], DropReason::Short),
         (&known[..OVERHEAD - 1], 0, known[0], DropReason::Short),
-        (&introduced[..OVERHEAD_INTRO - CHECK - 1], 0, known[0], DropReason::Short),
+        (&introduced[..OVERHEAD_INTRO - CHECKSUM_BYTES - 1], 0, known[0], DropReason::Short),
         (&introduced[..OVERHEAD_INTRO - 1], 0, known[0], DropReason::Short),
         (&known, 0, b'{', DropReason::NotBruit),
         (&known, 1, 0, DropReason::UnknownVersion),
@@ -174,7 +166,7 @@ fn malformed_headers_are_dropped() {
         (&known, 4, FLAG_BOUND | 128, DropReason::ReservedBits),
         (&known, 5, 1, DropReason::ReservedBits),
         (&unbound, 6, 1, DropReason::ReservedBits),
-        (&known, OVERHEAD - CHECK, 0xff, DropReason::Corrupt),
+        (&known, OVERHEAD - CHECKSUM_BYTES, 0xff, DropReason::Corrupt),
     ];
     for (datagram, at, becomes, reason) in cases {
         let mut bytes = datagram.to_vec();
@@ -190,7 +182,7 @@ fn checksums_bind_sender_and_receiver() {
     let [known, introduced, ..] = envelopes();
     let misdirected = [
         ("another life of the receiver, same tag", Envelope { to: Some(other_life(CAST[0].boot)), ..known }),
-        ("another life of the sender, same tag", Envelope { from: with_other_life(CAST[1]), ..known }),
+        ("another life of the sender, same tag", Envelope { from: with_other_life(CAST[1]).sender(), ..known }),
         ("a counter whose high half the receiver does not expect", Envelope { counter: 1 << 32, ..known }),
         ("another life of the receiver, introduced", Envelope { to: Some(other_life(CAST[0].boot)), ..introduced }),
     ];

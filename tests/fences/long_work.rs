@@ -1,15 +1,6 @@
 //! No call passes over the voters, or over the members that a survey has to ask. The work is counted in the members that a
 //! call reads. There is one node, and the test plays ten thousand other members.
 
-#![allow(clippy::duplicate_mod, reason = "the tests of the state play their histories on the same network")]
-
-#[allow(dead_code, unused_imports, reason = "it is made for more histories")]
-#[path = "../../benches/long_work/network.rs"]
-mod network;
-#[allow(dead_code, reason = "it is made for more histories")]
-#[path = "../../benches/long_work/puppets.rs"]
-mod puppets;
-
 use std::ops::Range;
 
 use bruit::internals::extensions::seating::{Seat, Seating, SeatingSection, VoterId};
@@ -17,7 +8,9 @@ use bruit::internals::extensions::vote::RawVote;
 use bruit::internals::extensions::vote_request::RawVoteRequest;
 use bruit::wire::State;
 use bruit::{Config, Incarnation, Instant, Limits, Node, NodeId, Params, Span, Stamp, Voters};
-use network::{Network, Reads};
+
+use crate::common::bare::Driver;
+use crate::long_work::{Network, Reads};
 
 const MEMBERS: usize = 10_000;
 /// The most reads for a full datagram or a step, in a cluster of any size.

@@ -1,15 +1,13 @@
 //! No call grows with the member table or with the limits of questions. The tests count the members that a call reads.
 #![cfg(debug_assertions)]
 
-#[allow(clippy::duplicate_mod, reason = "the tests of the state include it too")]
-#[path = "../../benches/long_work/mod.rs"]
-mod histories;
-
 use std::time::Duration;
 
 use bruit::wire::State;
 use bruit::{Config, Limits, Node, Params, Phase, Question, QuestionEvent, QuestionLimits, Span};
-use histories::{Network, Reads};
+
+use crate::common::bare::Driver;
+use crate::long_work::{self as histories, Network, Reads};
 
 /// The members besides the node. They have the numbers from 1 on, and the slots with these numbers.
 const PUPPETS: usize = 6_000;

@@ -2,18 +2,19 @@
 //! multiples of a given time. Each round shows in the ping that it sends to the only other member.
 
 use bruit::internals::wire::{Datagram, Section, Sections};
-use bruit::{Instant, Node, Phase, Profile, Span};
+use bruit::{Instant, Phase, Profile, Span};
 
-use crate::common::pair::Pair;
+use crate::common::bare::{BareNetwork, Driver};
+use crate::common::pair::joined_pair;
 use crate::common::params::params;
 
 /// The time at which the node joins.
 const JOINED: Instant = Instant::from_nanos(3);
 
 /// Returns two members. The first begins its probe rounds at multiples of `grid`.
-fn pair(seed: u64, grid: Span) -> Pair {
+fn pair(seed: u64, grid: Span) -> BareNetwork {
     let params = params(Profile::Lan, 4);
-    let pair = Pair::joined(&params, seed, JOINED, |node| node.align_probes(grid));
+    let pair = joined_pair(&params, seed, JOINED, |node| node.align_probes(grid));
     assert!(pair.nodes.iter().all(|node| node.phase() == Phase::Joined && node.members().count() == 2));
     pair
 }
@@ -25,7 +26,7 @@ fn is_ping(bytes: &[u8]) -> bool {
 }
 
 /// Runs both nodes until the first one begins a probe round. Returns the time.
-fn round(pair: &mut Pair) -> Instant {
+fn round(pair: &mut BareNetwork) -> Instant {
     let mut pinged = false;
     while !pinged {
         pair.step(|from, bytes| pinged |= from == 0 && is_ping(bytes));
@@ -57,8 +58,8 @@ fn aligned_rounds_stay_on_the_grid() {
 }
 
 /// Runs the timers that are due before `end`.
-fn run_before(pair: &mut Pair, end: Instant) {
-    while pair.nodes.iter().filter_map(Node::poll_timeout).min().is_some_and(|at| at < end) {
+fn run_before(pair: &mut BareNetwork, end: Instant) {
+    while pair.nodes.next_timer().is_some_and(|(at, _)| at < end) {
         pair.step(|_, _| ());
     }
 }

@@ -1,10 +1,8 @@
 //! Functions that several tests use: they count events on all nodes, and forge datagrams.
 
-use bruit::internals::wire::{
-    Binding, Claim, Header, Kind, MIN_MAX_DATAGRAM, Profile as WireProfile, RawClaim, State, Writer,
-};
-use bruit::{BootId, ClusterKey, Counters, Event, Incarnation, NodeId, Profile, Span};
-use bruit_sim::{Build, HostId, Spec, World};
+use bruit::internals::wire::{Claim, Kind, MIN_MAX_DATAGRAM, Profile as WireProfile, RawClaim, State, Writer};
+use bruit::{BootId, Counters, Event, Incarnation, NodeId, Profile, Span};
+use bruit_sim::{Build, Envelope, HostId, Spec, World};
 
 use crate::common::clusters::start_all;
 use crate::common::params::{params, sealed_if};
@@ -82,26 +80,11 @@ pub fn send_profile(world: &mut World, from: HostId, to: HostId, claim: Claim) {
 
 /// Sends the sections that `write` adds to `to`, in a datagram that seems to come from the member `from`.
 pub fn forge(world: &mut World, from: HostId, to: HostId, write: impl FnOnce(&mut Writer<'_>) -> bool) {
-    let node = world.node(from).expect("a running node");
-    let cluster = ClusterKey::from_label("sim");
-    let (sender, receiver) = (boot(world, from), boot(world, to));
-    let header = Header {
-        cluster: cluster.tag(),
-        sender: world.id(from),
-        boot_tag: sender.tag(),
-        intro: None,
-        receiver: Some(receiver.short()),
-        counter: node.counters().datagrams_sent as u32,
-        membership: node.membership_fingerprint() as u32,
-        rumors: 0,
-        state: 0,
-    };
-    let mut buf = [0; MIN_MAX_DATAGRAM];
-    let mut writer = Writer::new(&mut buf, MIN_MAX_DATAGRAM, &header).expect("a buffer that is large enough");
-    assert!(write(&mut writer), "more than one datagram holds");
-    let len = writer.finish(&Binding { cluster, sender, receiver: Some(receiver), counter_high: 0 });
-    let from = world.addr(from);
-    world.inject(from, to, &buf[..len]);
+    let [sender, receiver] = [from, to].map(|host| world.node(host).expect("a running node"));
+    let envelope =
+        Envelope { membership: sender.membership_fingerprint() as u32, ..Envelope::between(sender, receiver) };
+    let bytes = envelope.write(MIN_MAX_DATAGRAM, |writer| assert!(write(writer), "more than one datagram holds"));
+    world.inject(world.addr(from), to, &bytes);
 }
 
 /// Returns the member table of a node as sorted lines with the name, state, incarnation and address of each member.

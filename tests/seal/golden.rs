@@ -2,9 +2,9 @@
 
 use bruit::internals::wire::{Datagram, MIN_MAX_DATAGRAM, Sections, Writer};
 use bruit::seal::Key;
+use bruit_sim::{Envelope, Writable};
 
 use crate::common::cast::CAST;
-use crate::common::envelope::Envelope;
 use crate::common::record::Record;
 
 /// The keys in the document, in the order of their examples.
@@ -15,14 +15,7 @@ const KEYS: [&str; 2] = [
 
 /// Returns the ping of the document: the same as in the example `whole_ping`, but sealed.
 fn envelope() -> Envelope {
-    Envelope {
-        from: CAST[1],
-        to: Some(CAST[0].boot),
-        introduces: false,
-        counter: 0x0000_0102,
-        membership: 0x5eed_f00d,
-        state: 0xaaaa_bbbb,
-    }
+    Envelope { introduces: false, membership: 0x5eed_f00d, state: 0xaaaa_bbbb, ..CAST[1].envelope(0x0102) }
 }
 
 fn hex(bytes: &[u8]) -> String {

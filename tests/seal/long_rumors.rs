@@ -4,7 +4,8 @@ use bruit::wire::MIN_MAX_DATAGRAM;
 use bruit::{Class, Config, Input, Instant, Limits, Params, Publication, Topic};
 
 use super::sealing;
-use crate::common::pair::Pair;
+use crate::common::bare::Driver;
+use crate::common::pair::joined_pair;
 
 /// Right after a join, datagrams have the longest header, and may be at most [`MIN_MAX_DATAGRAM`] bytes long.
 #[test]
@@ -13,11 +14,11 @@ fn a_rumor_leaves_at_once_exactly_if_it_fits() {
     let limits = Limits { rumor_payload: 1_200, ..Limits::for_members(16) };
     let params = Params::new(&config, &limits).and_then(|params| params.with_sealing(sealing(&[0]))).expect("it fits");
     let first_datagram = |len: usize| {
-        let mut pair = Pair::joined(&params, 1, Instant::ZERO, |_| ());
+        let mut pair = joined_pair(&params, 1, Instant::ZERO, |_| ());
         let (mut buf, mut first) = ([0; 1_400], None);
         // The first rumor makes the node select its peers.
         for payload in [vec![1], vec![2; len]] {
-            pair.deliver(|_, _| ());
+            pair.exchange(|_, _| ());
             let publication = Publication { topic: Topic::new("long"), class: Class::Urgent, payload: &payload };
             let node = &mut pair.nodes[0];
             node.handle_input(pair.now, Input::Publish(publication)).expect("a member may publish");

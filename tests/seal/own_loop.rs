@@ -4,7 +4,7 @@ use bruit::wire::MIN_MAX_DATAGRAM;
 use bruit::{BootId, Config, ConfigError, Instant, Node, Notice, Params, Span};
 
 use super::{params, plain_params, sealing};
-use crate::common::pair::addr;
+use crate::common::bare::addr;
 use crate::common::params::identity;
 
 fn node(params: Params, nth: usize) -> Result<Node, ConfigError> {

@@ -9,7 +9,8 @@ use bruit::{Event, Instant, Node, Phase, Span};
 use bruit_sim::{Death, Fate, HostId, Spec, World};
 
 use super::{Recorded, params, record_all, sealing};
-use crate::common::pair::{Pair, addr};
+use crate::common::bare::{Driver, addr};
+use crate::common::pair::joined_pair;
 use crate::common::params::identity;
 
 fn start(world: &mut World, name: &str, seeds: &[SocketAddr]) -> HostId {
@@ -160,7 +161,7 @@ fn an_echo_founds_no_cluster() {
 #[test]
 fn a_datagram_that_another_event_loop_passes_on_late_is_no_replay() {
     let params = params(sealing(&[0]));
-    let mut pair = Pair::joined(&params, 1, Instant::ZERO + Span::secs(1), |_| ());
+    let mut pair = joined_pair(&params, 1, Instant::ZERO + Span::secs(1), |_| ());
     let mut sent = Vec::new();
     while sent.len() < 1_200 {
         pair.step(|from, bytes| sent.extend((from == 1).then(|| bytes.to_vec())));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bruit::{BootId, Instant, Node, Notice, Params, Span};
 
 use super::{key, params, plain_params, sealing};
-use crate::common::pair::{Pair, addr};
+use crate::common::bare::{BareNetwork, Driver, addr};
 use crate::common::params::identity;
 
 fn node(params: impl Into<Arc<Params>>, nth: usize, boot: BootId) -> Node {
@@ -93,11 +93,11 @@ fn boot_ids_that_are_not_random_are_reported() {
 #[test]
 fn a_boot_id_that_a_member_remembers_is_reported() {
     let (params, boot) = (params(sealing(&[0])), BootId::from_u64(0x713c_9f17_e2d4_5b68));
-    let nodes = [node(params.clone(), 0, BootId::from_u64(0x8d02_44c1_7be9_a356)), node(params.clone(), 1, boot)];
-    let mut pair = Pair { nodes, now: Instant::ZERO + Span::secs(1) };
+    let mut pair = BareNetwork::new(Instant::ZERO + Span::secs(1));
+    pair.nodes.insert(0, node(params.clone(), 0, BootId::from_u64(0x8d02_44c1_7be9_a356)));
     pair.nodes[0].join(pair.now, &[]).expect("a first join");
     for is_reused in [false, true] {
-        pair.nodes[1] = node(params.clone(), 1, boot);
+        pair.nodes.insert(1, node(params.clone(), 1, boot));
         pair.nodes[1].join(pair.now, &[addr(0)]).expect("a first join");
         let end = pair.now + Span::secs(60);
         while pair.nodes[1].phase() != bruit::Phase::Joined && pair.now < end {

@@ -3,11 +3,12 @@
 use bruit::internals::wire::{Datagram, MIN_MAX_DATAGRAM};
 use bruit::seal::SealDrop;
 use bruit::{Class, Input, Instant, Node, Order, Phase, Publication, Span, Topic, Write};
+use bruit_sim::Envelope;
 
 use super::{params, sealing};
+use crate::common::bare::{BareNetwork, Driver, addr};
 use crate::common::cast::CAST;
-use crate::common::envelope::Envelope;
-use crate::common::pair::{Pair, addr};
+use crate::common::pair::joined_pair;
 use crate::common::record::Record;
 
 /// Text that the nodes send each other, and that nobody else may read.
@@ -17,10 +18,10 @@ const SECRET: &[u8] = b"the meeting is at noon";
 type Sent = (usize, Vec<u8>);
 
 /// Returns two members that have exchanged probes, rumors and keys, and everything that they have sent.
-fn session() -> (Pair, Vec<Sent>) {
+fn session() -> (BareNetwork, Vec<Sent>) {
     let mut sent: Vec<Sent> = Vec::new();
-    let mut pair = Pair::joined(&params(sealing(&[0])), 7, Instant::ZERO + Span::secs(1), |_| ());
-    for node in &mut pair.nodes {
+    let mut pair = joined_pair(&params(sealing(&[0])), 7, Instant::ZERO + Span::secs(1), |_| ());
+    for node in pair.nodes.iter_mut() {
         let order = Order::Arrival;
         node.handle_input(pair.now, Input::Subscribe { topic: None, order }).expect("room for a topic");
     }
@@ -35,7 +36,7 @@ fn session() -> (Pair, Vec<Sent>) {
         }
         pair.step(|from, bytes| sent.push((from, bytes.to_vec())));
     }
-    assert_eq!(pair.nodes.each_ref().map(Node::members_up), [2, 2]);
+    assert_eq!(Vec::from_iter(pair.nodes.iter().map(Node::members_up)), [2, 2]);
     (pair, sent)
 }
 
@@ -48,7 +49,7 @@ fn state(node: &Node) -> impl PartialEq + std::fmt::Debug + use<> {
 }
 
 /// Gives a node a datagram, and checks that this changes nothing and causes no event.
-fn give_in_vain(pair: &mut Pair, to: usize, bytes: &[u8]) {
+fn give_in_vain(pair: &mut BareNetwork, to: usize, bytes: &[u8]) {
     let (before, now) = (state(&pair.nodes[to]), pair.now);
     let node = &mut pair.nodes[to];
     node.handle_input(now, Input::Datagram { from: addr(1 - to), bytes }).expect("a datagram is never refused");
@@ -69,7 +70,7 @@ fn nothing_is_readable_or_dropped() {
         assert_eq!(Datagram::parse(bytes).expect("a header").sealed_by(), Some(super::key(0).id()));
         assert!(!bytes.windows(8).any(|part| SECRET.windows(8).any(|secret| part == secret)));
     }
-    for node in &pair.nodes {
+    for node in pair.nodes.iter() {
         assert_eq!(dropped(node), [0; 4]);
         assert!(node.counters().rumors_new > 5 && node.counters().state_new > 5);
     }
@@ -123,16 +124,9 @@ fn shortened_datagrams_are_refused() {
 fn unsealed_datagrams_are_refused() {
     let (mut pair, _) = session();
     // A node of the same cluster could not know more than this: the boot ids of both.
-    let cast = Envelope {
-        from: CAST[1],
-        to: Some(pair.nodes[0].me().boot),
-        introduces: true,
-        counter: 9,
-        membership: 0,
-        state: 0,
-    };
-    let (mut bytes, _) = cast.seal(&[Record::Ping { nonce: 1 }], MIN_MAX_DATAGRAM);
-    bytes[8..12].copy_from_slice(&pair.nodes[0].cluster().tag().to_le_bytes());
+    let envelope = Envelope::new(pair.nodes[0].cluster(), CAST[1].sender(), pair.nodes[0].me().boot);
+    let (bytes, _) =
+        Envelope { introduces: true, counter: 9, ..envelope }.seal(&[Record::Ping { nonce: 1 }], MIN_MAX_DATAGRAM);
     give_in_vain(&mut pair, 0, &bytes);
     assert_eq!(dropped(&pair.nodes[0]), [0, 0, 0, 1]);
 }

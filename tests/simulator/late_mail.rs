@@ -9,9 +9,10 @@
 use std::net::SocketAddr;
 
 use bruit::internals::Rng;
-use bruit::wire::{MIN_MAX_DATAGRAM, State};
+use bruit::wire::State;
 use bruit::{BootId, Config, Counters, DropReason, Input, Instant, Limits, Node, NodeId, Params, Phase, Profile, Span};
 
+use crate::common::bare::{BareNetwork, Driver, Letter, addr};
 use crate::common::params::{identity, params_with, smallest_limits};
 
 /// The number of runs, each with its own seed. Debug builds are ten times slower, so they do only a quarter of the
@@ -47,13 +48,6 @@ fn limits() -> Limits {
     }
 }
 
-#[derive(Clone, Debug)]
-struct Letter {
-    from: usize,
-    to: usize,
-    bytes: Vec<u8>,
-}
-
 /// Counts how often the third node has started and left, and how many datagrams were lost, refused or repeated. The
 /// test checks at the end that each of these happened often enough.
 #[derive(Debug, Default)]
@@ -68,11 +62,9 @@ struct Tally {
 
 struct Trio {
     seed: u64,
-    now: Instant,
+    net: BareNetwork,
     dice: Rng,
     params: Params,
-    nodes: [Option<Box<Node>>; 3],
-    under_way: Vec<Letter>,
     copies: Vec<Letter>,
     /// The last generation of the third node that the test told to leave.
     left: u32,
@@ -81,16 +73,30 @@ struct Trio {
     tally: Tally,
 }
 
-fn addr(place: usize) -> SocketAddr {
-    ([10, 0, 0, 1 + place as u8], 4_100).into()
-}
-
-fn place(addr: SocketAddr) -> usize {
-    (0..NAMES.len()).find(|place| self::addr(*place) == addr).expect("nobody else was ever named")
-}
-
 fn of_other_generations(counters: &Counters) -> u64 {
     counters.dropped(DropReason::SenderOtherLife) + counters.dropped(DropReason::OtherLife)
+}
+
+impl Driver for Trio {
+    fn net(&mut self) -> &mut BareNetwork {
+        &mut self.net
+    }
+
+    fn carries(&mut self, _: usize, letter: &Letter) -> bool {
+        assert!((0..NAMES.len()).any(|host| addr(host) == letter.to), "nobody else was ever named");
+        if self.dice.below(4) == 0 {
+            self.copies.push(letter.clone());
+        }
+        true
+    }
+
+    fn read(&mut self, host: usize) {
+        self.net.read(host);
+        while self.copies.len() > COPIES {
+            self.copies.swap_remove(self.dice.below(COPIES as u32) as usize);
+        }
+        self.check(host);
+    }
 }
 
 impl Trio {
@@ -99,11 +105,9 @@ impl Trio {
         let params = params_with(&Config::new(Profile::Local), &limits());
         let mut trio = Self {
             seed,
-            now: Instant::ZERO,
+            net: BareNetwork::new(Instant::ZERO),
             dice: Rng::from_seed(seed),
             params,
-            nodes: [const { None }; 3],
-            under_way: Vec::new(),
             copies: Vec::new(),
             left: 0,
             held: [0; RETURNS],
@@ -117,36 +121,24 @@ impl Trio {
 
     fn start(&mut self, at: usize, seeds: &[SocketAddr]) {
         let identity = identity(NAMES[at], "late mail", addr(at), BootId::from_u64(self.dice.next_u64()));
-        let node = Node::new(self.params.clone(), &identity, self.dice.next_u64(), self.now).expect("an identity");
-        self.nodes[at] = Some(Box::new(node));
+        let node = Node::new(self.params.clone(), &identity, self.dice.next_u64(), self.net.now).expect("an identity");
+        self.net.nodes.insert(at, node);
         self.give(at, Input::Join(seeds));
     }
 
-    /// Gives a node one input, then takes its datagrams and its events, as every program that drives a node must.
+    /// Gives a node one input, if it runs.
     fn give(&mut self, at: usize, input: Input<'_>) {
-        let Some(node) = &mut self.nodes[at] else { return };
-        node.handle_input(self.now, input).expect("nothing here can be refused");
-        let mut buf = [0; MIN_MAX_DATAGRAM];
-        while let Some(transmit) = node.poll_transmit(self.now, &mut buf) {
-            let letter = Letter { from: at, to: place(transmit.to), bytes: buf[..transmit.len].to_vec() };
-            if self.dice.below(4) == 0 {
-                self.copies.push(letter.clone());
-            }
-            self.under_way.push(letter);
+        if self.net.nodes.get(at).is_some() {
+            self.command(at, "handle_input", |node, now| node.handle_input(now, input))
+                .expect("nothing here can be refused");
         }
-        while node.poll_event().is_some() {}
-        while self.copies.len() > COPIES {
-            self.copies.swap_remove(self.dice.below(COPIES as u32) as usize);
-        }
-        self.check(at);
     }
 
     /// Checks one of the two nodes that stay up. It must never return to an earlier generation of the third node. It
     /// must never believe that the third node has left unless the test has told the third node to leave.
     fn check(&mut self, at: usize) {
         let Some(held) = self.held.get_mut(at) else { return };
-        let Some(node) = &self.nodes[at] else { return };
-        if let Some(member) = node.member(NodeId::from_name(NAMES[RETURNS])) {
+        if let Some(member) = self.net.nodes[at].member(NodeId::from_name(NAMES[RETURNS])) {
             let (seed, state, generation) = (self.seed, member.state, member.incarnation.generation());
             assert!(generation >= *held, "seed {seed}: {} is back at life {generation}, after {held}", NAMES[at]);
             assert!(
@@ -159,55 +151,55 @@ impl Trio {
     }
 
     /// Does one random step: delivers, repeats or loses a datagram, or runs the next timer.
-    fn step(&mut self) {
-        self.now += Span::micros(u64::from(self.dice.below(300)));
+    fn random_step(&mut self) {
+        self.net.now += Span::micros(u64::from(self.dice.below(300)));
         match self.dice.below(32) {
             0..4 if !self.copies.is_empty() => {
                 let which = self.dice.below(self.copies.len() as u32) as usize;
                 let letter = self.copies[which].clone();
                 self.tally.again += 1;
-                self.deliver(&letter);
+                self.arrive(&letter);
             }
-            4 => self.tick(),
-            _ if self.under_way.is_empty() => self.tick(),
+            4 => self.run_timer(),
+            _ if self.net.flying.is_empty() => self.run_timer(),
             which => {
-                let any = self.dice.below(self.under_way.len() as u32) as usize;
-                let letter = self.under_way.swap_remove(any);
+                let any = self.dice.below(self.net.flying.len() as u32) as usize;
+                let letter = self.net.flying.swap_remove_back(any).expect("it is there");
                 if which == 5 {
                     self.tally.lost += 1;
                 } else {
-                    self.deliver(&letter);
+                    self.arrive(&letter);
                 }
             }
         }
     }
 
-    fn deliver(&mut self, letter: &Letter) {
-        if self.nodes[letter.to].is_some() {
-            self.give(letter.to, Input::Datagram { from: addr(letter.from), bytes: &letter.bytes });
-        } else if self.dice.below(2) == 0 {
+    /// Delivers a datagram. If its receiver is down, the sender may learn that.
+    fn arrive(&mut self, letter: &Letter) {
+        if !self.deliver(letter) && self.dice.below(2) == 0 {
             self.tally.refused += 1;
-            self.give(letter.from, Input::Unreachable { to: addr(letter.to) });
+            if let Some(sender) = self.net.nodes.host_at(letter.from) {
+                self.give(sender, Input::Unreachable { to: letter.to });
+            }
         }
     }
 
     /// Runs the next timer that is due on any node.
-    fn tick(&mut self) {
-        let timers = self.nodes.iter().enumerate().filter_map(|(at, node)| Some((node.as_ref()?.poll_timeout()?, at)));
-        if let Some((due, at)) = timers.min() {
-            self.now = self.now.max(due);
+    fn run_timer(&mut self) {
+        if let Some((due, at)) = self.net.nodes.next_timer() {
+            self.net.now = self.net.now.max(due);
             self.give(at, Input::Tick);
         }
     }
 
     fn some_steps(&mut self, below: u32) {
-        (0..self.dice.below(below)).for_each(|_| self.step());
+        (0..self.dice.below(below)).for_each(|_| self.random_step());
     }
 
     /// Whether all running nodes have joined the cluster, and all see each other as up. A node that restarted must be
     /// seen in its present instance.
     fn together(&self) -> bool {
-        let running = || self.nodes.iter().flatten();
+        let running = || self.net.nodes.iter();
         let sees = |one: &Node, other: &Node| {
             let me = other.me();
             one.member(me.id).is_some_and(|m| m.boot == me.boot && m.state.is_up())
@@ -219,7 +211,7 @@ impl Trio {
         let steps = (0..STEPS_MAX).take_while(|_| {
             let apart = !self.together();
             if apart {
-                self.step();
+                self.random_step();
             }
             apart
         });
@@ -233,12 +225,12 @@ impl Trio {
         self.until_together();
         self.some_steps(8);
         if self.dice.below(3) > 0 {
-            self.left = self.nodes[RETURNS].as_ref().map_or(0, |node| node.me().incarnation.generation());
+            self.left = self.net.nodes[RETURNS].me().incarnation.generation();
             self.tally.leaves += 1;
             self.give(RETURNS, Input::Leave);
             self.some_steps(12);
         }
-        let gone = self.nodes[RETURNS].take();
+        let gone = self.net.nodes.remove(RETURNS);
         self.tally.of_other_generations += gone.map_or(0, |node| of_other_generations(node.counters()));
         self.tally.generations += 1;
         self.some_steps(8);
@@ -251,7 +243,7 @@ fn late_datagrams_never_block_a_restart() {
     for seed in 0..RUNS {
         let mut trio = Trio::new(seed);
         (0..GENERATIONS).for_each(|_| trio.live());
-        let stayed: u64 = trio.nodes.iter().flatten().map(|node| of_other_generations(node.counters())).sum();
+        let stayed: u64 = trio.net.nodes.iter().map(|node| of_other_generations(node.counters())).sum();
         let run = trio.tally;
         all.generations += run.generations;
         all.leaves += run.leaves;

@@ -138,7 +138,7 @@ fn a_change_costs_one_sync_and_the_same_bytes_at_any_size() {
             net.write(0, durable(&format!("k{nth}"), &"v".repeat(100)));
         }
         net.run_until("stored", Span::secs(60), |net| {
-            let now = net.now;
+            let now = net.now();
             attribute(net.node(1), now, "n0", &format!("k{}", keys - 1)).is_some()
         });
         net.run_for(Span::secs(10));

@@ -10,7 +10,7 @@ use std::path::Path;
 use bruit::folder::{FILES, Folder};
 use bruit::{Config, Limits, MergeRule, NodeId, Notice, Profile, SharedOp, SharedWrite, Span, Voters};
 
-use super::support::{Files, Net, Running, START, Setup, attribute, shared, value};
+use super::support::{Files, Net, START, Setup, attribute, shared, value};
 use crate::common::params::params_with;
 
 const HOSTS: [usize; 3] = [0, 1, 2];
@@ -226,7 +226,7 @@ impl Sample {
             let folder = Folder::open(self.files(host), &mut node, START, started_ms);
             let folder = folder.unwrap_or_else(|error| panic!("{case}: {error}"));
             node.join(START, &[]).expect("it is new");
-            net.hosts[host].running = Some(Running { node, folder: Some(folder) });
+            net.launch(host, node, Some(folder));
         }
         Opened { net, hosts: hosts.to_vec(), expected: (self.contents)(hosts, down), started_ms, case }
     }
@@ -266,7 +266,7 @@ impl Opened {
             };
             assert_eq!(self.net.hosts[host].notices.iter().find(is_loss), None, "{at}");
 
-            let (now, node) = (self.net.now, &*self.net.node(host));
+            let (now, node) = (self.net.now(), &*self.net.node(host));
             let held = |key: &str| {
                 let mut text = value(node, key)?;
                 if text == "conflict" {
@@ -312,7 +312,7 @@ impl Opened {
     }
 
     fn write(&mut self, host: usize, key: &str, rule: MergeRule, op: SharedOp<'_>) {
-        let now = self.net.now;
+        let now = self.net.now();
         let write = SharedWrite { wall_ms: self.started_ms + now.since(START).as_millis(), ..shared(key, rule, op) };
         if let Err(refusal) = self.net.node(host).write_shared(now, write) {
             panic!("n{host} refuses {op:?} for {key}: {refusal} ({})", self.case);
@@ -403,7 +403,7 @@ fn the_mixed_folders_agree_and_take_writes() {
 fn a_fold_counts_each_stored_copy_once() {
     let mut opened = MIXED.open(&HOSTS, DOWNTIMES[0], 0);
     opened.unite_and_check("united");
-    let now = opened.net.now;
+    let now = opened.net.now();
     opened.net.node(0).remove_missing(now).expect("it is a member");
     // Each start of n1 is a new writer, so the store fills up.
     for _ in 0..4 {

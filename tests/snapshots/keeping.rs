@@ -18,7 +18,7 @@ fn add(net: &mut Net, key: &str) {
 }
 
 fn request(net: &mut Net) -> u64 {
-    let now = net.now;
+    let now = net.now();
     net.node(0).keep_writes(now, Span::secs(30)).expect("it has a disk or a member")
 }
 
@@ -90,7 +90,7 @@ fn another_member_takes_the_place_of_a_full_disk_or_a_silent_member() {
         add(&mut net, "n");
         keep(&mut net, Span::secs(10));
         let is_holder = |net: &mut Net, host: usize| {
-            net.hosts[host].running.is_some() && holders(net, host..host + 1, "n", &sum.to_string()) == 1
+            net.bare.nodes.get(host).is_some() && holders(net, host..host + 1, "n", &sum.to_string()) == 1
         };
         let holder = (1..4).find(|host| is_holder(&mut net, *host)).expect("a member has it");
         net.crash(holder);
@@ -107,6 +107,6 @@ fn another_member_takes_the_place_of_a_full_disk_or_a_silent_member() {
 fn a_lone_node_without_a_folder_keeps_nothing() {
     let mut net = cluster(1, false);
     add(&mut net, "n");
-    let now = net.now;
+    let now = net.now();
     assert_eq!(net.node(0).keep_writes(now, Span::secs(1)), None);
 }

@@ -27,7 +27,7 @@ fn elements(node: &Node, key: &str) -> BTreeSet<Vec<u8>> {
 
 /// Waits until all members confirm a write of the first host. Returns the number of questions.
 fn wait(net: &mut Net, write: Stamp, asks_for_disk: bool) -> u64 {
-    let (survey, now) = (if asks_for_disk { Node::survey_stored } else { Node::survey }, net.now);
+    let (survey, now) = (if asks_for_disk { Node::survey_stored } else { Node::survey }, net.now());
     survey(net.node(0), now, write).expect("it is a member");
     let coverage = |net: &mut Net| net.node(0).coverage().expect("there is a survey");
     net.run_until("confirmed", Span::secs(30), |net| coverage(net).held == coverage(net).of);
@@ -80,7 +80,7 @@ fn an_unset_in_steps_removes_what_it_has_seen() {
         }
         net.run_for(Span::secs(3));
         let last = KEYS.map(|key| net.write_shared(0, shared(key, MergeRule::Set, SharedOp::Unset)))[1];
-        let now = net.now;
+        let now = net.now();
         assert!(net.node(0).poll_timeout() <= Some(now), "the next step is due");
         assert!(matches!(net.node(0).shared(b"a"), Some((MergeRule::Set, SharedValue::Absent))));
         net.node(0).survey(now, last).expect("it is a member");
@@ -114,7 +114,7 @@ fn neither_a_snapshot_nor_a_departure_has_half_of_an_unset() {
         (0..2_000).for_each(|nth| _ = insert(&mut net, 1, "set", nth));
         net.run_until("arrived", Span::secs(10), |net| net.node(0).state_used() == net.node(1).state_used());
         net.write_shared(0, shared("set", MergeRule::Set, SharedOp::Unset));
-        let now = net.now;
+        let now = net.now();
         if leaves {
             net.node(0).hand_over(now, Span::secs(5));
             net.run_until("handed over", Span::secs(5), |net| net.node(0).handover() == Some(bruit::Handover::Done));

@@ -3,7 +3,8 @@
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{MergeRule, Phase, SharedOp, Span};
 
-use super::support::{Net, Setup, addr, shared, value};
+use super::support::{Net, Setup, shared, value};
+use crate::common::bare::addr;
 
 /// The way in which the host with the folder meets the second cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +56,7 @@ fn enters(second: Second, meeting: Meeting) -> bool {
     restart(&mut net, 1, Span::secs(5));
     if meeting != Meeting::Seed {
         restart(&mut net, 1, Span::secs(5));
-        let (now, (from, to)) = (net.now, if meeting == Meeting::LateSeed { (1, 2) } else { (2, 1) });
+        let (now, (from, to)) = (net.now(), if meeting == Meeting::LateSeed { (1, 2) } else { (2, 1) });
         net.node(from).join(now, &[addr(to)]).expect("it is a member");
     }
     net.run_for(Span::secs(40));

@@ -3,7 +3,7 @@
 use bruit::internals::wire::{Draft, Nature};
 use bruit::{Class, KEY_MAX, Limits, NodeId, Span};
 
-use super::support::{Net, Running, START, Setup, WALL_MS, attribute, durable, snapshot};
+use super::support::{Net, START, Setup, WALL_MS, attribute, durable, snapshot};
 
 /// The flag of an entry with an age.
 const AGED: u8 = 1 << 5;
@@ -39,15 +39,15 @@ fn page((generation, complete, entries): Log<'_>) -> Vec<u8> {
 /// Restarts a host from its snapshot in format 1, with these logs.
 fn start(net: &mut Net, host: usize, logs: &[Log<'_>]) {
     const BEGIN_LEN: usize = 97;
-    let now = net.now;
+    let now = net.now();
     let present = snapshot(net.node(host), now);
     let setup = &net.hosts[host].setup;
     let pages = logs.iter().copied().flat_map(page).collect();
     let old = [record(1, &present[5..][..BEGIN_LEN]), pages, present[5 + BEGIN_LEN + 1..].to_vec()].concat();
-    let mut node = setup.node(100 + host as u64, net.now);
-    node.restore(net.now, WALL_MS, &old).expect("a good snapshot");
-    node.join(net.now, &setup.seeds).expect("it is new");
-    net.hosts[host].running = Some(Running { node, folder: None });
+    let mut node = setup.node(100 + host as u64, net.now());
+    node.restore(net.now(), WALL_MS, &old).expect("a good snapshot");
+    node.join(net.now(), &setup.seeds).expect("it is new");
+    net.launch(host, node, None);
 }
 
 #[test]

@@ -3,7 +3,8 @@
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{Limits, MergeRule, Phase, SharedOp, Span, Write};
 
-use super::support::{Files, Net, Setup, addr, attribute, durable, shared, value};
+use super::support::{Files, Net, Setup, attribute, durable, shared, value};
+use crate::common::bare::addr;
 
 fn add(net: &mut Net, host: usize) {
     net.write_shared(host, shared("hits", MergeRule::Counter, SharedOp::Add(1)));
@@ -47,7 +48,7 @@ fn all_unite_after_a_power_cut() {
         for round in 1..=2 {
             back.iter().for_each(|host| add(&mut net, *host));
             net.run_for(Span::secs(2));
-            let running: Vec<usize> = (0..hosts).filter(|host| net.hosts[*host].running.is_some()).collect();
+            let running: Vec<usize> = (0..hosts).filter(|host| net.bare.nodes.get(*host).is_some()).collect();
             running.into_iter().for_each(|host| net.crash(host));
             net.run_for(Span::secs(1));
             for host in &back {
@@ -133,7 +134,7 @@ fn removals_and_ephemeral_keys_arrive_before_the_node_is_ready() {
     net.run_for(Span::secs(3));
     net.start(2);
     net.run_until("ready", Span::secs(1), |net| net.node(2).is_ready());
-    let now = net.now;
+    let now = net.now();
     let held = ["gone", "load", "stays"].map(|key| attribute(net.node(2), now, "n0", key).is_some());
     assert_eq!(held, [false, true, true]);
 }
@@ -143,7 +144,7 @@ fn a_value_that_an_expired_write_has_overwritten_stays_gone() {
     let mut net = Net::all_ready(2);
     net.write_shared(0, shared("k", MergeRule::Latest, SharedOp::Set(b"old")));
     net.run_for(Span::secs(3));
-    let (now, write) = (net.now, shared("k", MergeRule::Latest, SharedOp::Set(b"new")));
+    let (now, write) = (net.now(), shared("k", MergeRule::Latest, SharedOp::Set(b"new")));
     net.node(1).write_shared_with_ttl(now, &write, Span::secs(5)).expect("room");
     net.run_for(Span::millis(5));
     net.crash(0);

@@ -9,7 +9,8 @@ use std::path::Path;
 use bruit::folder::FILES;
 use bruit::{MergeRule, NodeId, SharedOp, Span, Write};
 
-use super::support::{Files, Net, START, Setup, addr, attribute, durable, shared, snapshot, value};
+use super::support::{Files, Net, START, Setup, attribute, durable, shared, snapshot, value};
+use crate::common::bare::addr;
 
 /// The time after the beginning of the test at which the folder is opened. It was written within the first minute.
 const OPENED_AFTER: Span = Span::secs(120);
@@ -58,7 +59,7 @@ fn write_keys(net: &mut Net) {
         }
         net.run_for(Span::secs(2));
     }
-    let now = net.now;
+    let now = net.now();
     for (key, ttl) in [("lease", 3_600), ("expired", 60)] {
         let write = shared(key, Rule::Latest, Op::Set(b"held"));
         net.node(1).write_shared_with_ttl(now, &write, Span::secs(ttl)).expect("room");
@@ -74,7 +75,7 @@ fn write_keys(net: &mut Net) {
 pub fn small_snapshot(first: &Setup) -> Vec<u8> {
     let mut net = Net::new([first.clone(), Setup::of(1)]).started();
     write_keys(&mut net);
-    let now = net.now;
+    let now = net.now();
     snapshot(net.node(0), now)
 }
 
@@ -85,7 +86,7 @@ fn write_checkpoint(net: &mut Net) {
             net.write_shared(2, shared(&format!("f{nth}"), MergeRule::Counter, SharedOp::Add(1)));
         }
         net.run_for(Span::secs(2));
-        let now = net.now;
+        let now = net.now();
         net.node(2).leave(now).expect("it is a member");
         net.run_for(Span::secs(1));
         net.crash(2);
@@ -115,9 +116,9 @@ fn check(dir: &Path, names: &[&'static str]) {
     let mut files = Files::default();
     files.all.extend(names.iter().map(|name| (*name, fs::read(dir.join(name)).expect("it is committed"))));
     let mut net = Net::new((0..3).map(|host| Setup { seeds: vec![], ..setup(host) }));
-    (net.now, net.hosts[0].files) = (START + OPENED_AFTER, Some(files));
+    (net.bare.now, net.hosts[0].files) = (START + OPENED_AFTER, Some(files));
     net.start(0);
-    let (now, long, node) = (net.now, long_value(), net.node(0));
+    let (now, long, node) = (net.now(), long_value(), net.node(0));
     let expected = [
         ("conflict", MergeRule::Conflict, "conflict"),
         ("latest", MergeRule::Latest, "second"),

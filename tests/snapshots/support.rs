@@ -1,6 +1,6 @@
 //! Runs bare nodes with folders in memory, on a network without loss.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 
@@ -11,6 +11,7 @@ use bruit::{
     SharedWrite, Span, Write,
 };
 
+use crate::common::bare::{BareNetwork, Driver, addr};
 use crate::common::params::params_with;
 
 /// The wall clock at the beginning of a test.
@@ -105,10 +106,6 @@ pub struct Setup {
     pub params: Params,
 }
 
-pub fn addr(host: usize) -> SocketAddr {
-    ([10, 0, 0, 1 + host as u8], 4_100).into()
-}
-
 pub fn params(limits: &Limits) -> Params {
     params_with(&Config::default(), limits)
 }
@@ -190,16 +187,11 @@ pub fn attribute(node: &Node, now: Instant, owner: &str, key: &str) -> Option<St
     Some(String::from_utf8_lossy(view.value).into_owned())
 }
 
-/// A node that runs.
-pub struct Running {
-    pub node: Node,
-    pub folder: Option<Folder<Files>>,
-}
-
 /// A machine with its configuration and its disk.
 pub struct Host {
     pub setup: Setup,
-    pub running: Option<Running>,
+    /// The folder while a node runs.
+    folder: Option<Folder<Files>>,
     /// The files while no node runs. `None` if the node has no folder.
     pub files: Option<Files>,
     pub notices: Vec<Notice>,
@@ -210,16 +202,15 @@ pub struct Host {
 /// Hosts, and the datagrams between them, which take a millisecond.
 pub struct Net {
     pub hosts: Vec<Host>,
-    pub now: Instant,
-    flying: VecDeque<(SocketAddr, SocketAddr, Vec<u8>)>,
+    pub bare: BareNetwork,
     starts: u64,
 }
 
 impl Net {
     /// Returns hosts with empty folders, on which nothing runs yet.
     pub fn new(setups: impl IntoIterator<Item = Setup>) -> Self {
-        let host = |setup| Host { setup, running: None, files: Some(Files::default()), notices: vec![], traffic: 0 };
-        Self { hosts: setups.into_iter().map(host).collect(), now: START, flying: VecDeque::new(), starts: 0 }
+        let host = |setup| Host { setup, folder: None, files: Some(Files::default()), notices: vec![], traffic: 0 };
+        Self { hosts: setups.into_iter().map(host).collect(), bare: BareNetwork::new(START), starts: 0 }
     }
 
     /// Returns a cluster whose members are all ready.
@@ -234,18 +225,29 @@ impl Net {
         self
     }
 
+    pub fn now(&self) -> Instant {
+        self.bare.now
+    }
+
     pub fn wall_ms(&self) -> u64 {
-        WALL_MS + self.now.since(START).as_millis()
+        WALL_MS + self.now().since(START).as_millis()
     }
 
     pub fn try_start(&mut self, host: usize) -> Result<(), FolderError> {
         self.starts += 1;
-        let (now, wall_ms, host) = (self.now, self.wall_ms(), &mut self.hosts[host]);
-        let mut node = host.setup.node(self.starts, now);
-        let folder = host.files.clone().map(|files| Folder::open(files, &mut node, now, wall_ms)).transpose()?;
-        node.join(now, &host.setup.seeds).expect("it is new");
-        (host.running, host.notices, host.traffic) = (Some(Running { node, folder }), Vec::new(), 0);
+        let (now, wall_ms, Host { setup, files, .. }) = (self.now(), self.wall_ms(), &self.hosts[host]);
+        let mut node = setup.node(self.starts, now);
+        let folder = files.clone().map(|files| Folder::open(files, &mut node, now, wall_ms)).transpose()?;
+        node.join(now, &setup.seeds).expect("it is new");
+        self.launch(host, node, folder);
         Ok(())
+    }
+
+    /// Lets a node run on a host.
+    pub fn launch(&mut self, host: usize, node: Node, folder: Option<Folder<Files>>) {
+        self.bare.nodes.insert(host, node);
+        let host = &mut self.hosts[host];
+        (host.folder, host.notices, host.traffic) = (folder, Vec::new(), 0);
     }
 
     pub fn start(&mut self, host: usize) {
@@ -254,17 +256,17 @@ impl Net {
 
     /// Ends the node of a host at once.
     pub fn crash(&mut self, host: usize) {
-        let running = self.hosts[host].running.take().expect("it runs");
-        self.hosts[host].files = running.folder.map(Folder::into_disk);
+        self.bare.nodes.remove(host).expect("it runs");
+        self.hosts[host].files = self.hosts[host].folder.take().map(Folder::into_disk);
     }
 
     pub fn node(&mut self, host: usize) -> &mut Node {
-        &mut self.hosts[host].running.as_mut().expect("it runs").node
+        &mut self.bare.nodes[host]
     }
 
     /// Returns the disk of a node that runs.
     pub fn disk(&mut self, host: usize) -> &mut Files {
-        self.hosts[host].running.as_mut().and_then(|running| running.folder.as_mut()).expect("a folder").disk_mut()
+        self.hosts[host].folder.as_mut().expect("a folder").disk_mut()
     }
 
     pub fn stored(&mut self, host: usize) -> u64 {
@@ -272,61 +274,54 @@ impl Net {
     }
 
     pub fn write(&mut self, host: usize, write: Write<'_>) -> bruit::Stamp {
-        let now = self.now;
+        let now = self.now();
         self.node(host).write(now, write).expect("there is room")
     }
 
     pub fn write_shared(&mut self, host: usize, write: SharedWrite<'_>) -> bruit::Stamp {
-        let (now, wall_ms) = (self.now, self.wall_ms());
+        let (now, wall_ms) = (self.now(), self.wall_ms());
         self.node(host).write_shared(now, SharedWrite { wall_ms, ..write }).expect("there is room")
     }
 
     /// Lets a millisecond pass.
     fn step(&mut self, buf: &mut [u8]) {
-        self.now += Span::millis(1);
-        let (now, wall_ms) = (self.now, self.wall_ms());
-        let arriving = std::mem::take(&mut self.flying);
-        for host in &mut self.hosts {
-            let Some(Running { node, folder }) = &mut host.running else { continue };
-            let mut send = |node: &mut Node, buf: &mut [u8]| {
-                while let Some(out) = node.poll_transmit(now, buf) {
-                    self.flying.push_back((host.setup.addr, out.to, buf[..out.len].to_vec()));
-                }
-            };
-            for (from, _, bytes) in arriving.iter().filter(|(_, to, _)| *to == host.setup.addr) {
-                host.traffic += bytes.len();
-                node.receive(now, *from, bytes);
-                send(node, buf);
+        self.bare.now += Span::millis(1);
+        let (now, wall_ms, arriving) = (self.now(), self.wall_ms(), std::mem::take(&mut self.bare.flying));
+        for number in self.bare.nodes.hosts() {
+            let host = &mut self.hosts[number];
+            for letter in arriving.iter().filter(|letter| letter.to == host.setup.addr) {
+                host.traffic += letter.bytes.len();
+                self.bare.deliver(letter);
             }
+            let node = &mut self.bare.nodes[number];
             if node.poll_timeout().is_some_and(|at| at <= now) {
                 node.tick(now);
             }
-            if let Some((part, folder)) = node.poll_snapshot(now, wall_ms, buf).zip(folder.as_mut()) {
+            if let Some((part, folder)) = node.poll_snapshot(now, wall_ms, buf).zip(host.folder.as_mut()) {
                 match folder.write(part, buf) {
                     Ok(()) if part.is_last => node.snapshot_stored(now),
                     Ok(()) => {}
                     Err(error) => node.snapshot_failed(now, error.raw_os_error()),
                 }
             }
-            send(node, buf);
-            host.notices.extend(std::iter::from_fn(|| node.poll_notice()));
-            while node.poll_event().is_some() {}
+            self.bare.drain(number);
+            host.notices.extend(std::iter::from_fn(|| self.bare.nodes[number].poll_notice()));
         }
     }
 
     pub fn run_for(&mut self, span: Span) {
-        let end = self.now + span;
-        self.run_until("the time has passed", span, |net| net.now >= end);
+        let end = self.now() + span;
+        self.run_until("the time has passed", span, |net| net.now() >= end);
     }
 
     /// Runs until a condition holds, and returns how long that took. Panics if it takes longer than `within`.
     pub fn run_until(&mut self, what: &str, within: Span, mut holds: impl FnMut(&mut Self) -> bool) -> Span {
-        let (began, mut buf) = (self.now, vec![0; 1 << 16]);
+        let (began, mut buf) = (self.now(), vec![0; 1 << 16]);
         while !holds(self) {
-            assert!(self.now.since(began) < within, "{what}: not within {within:?}");
+            assert!(self.now().since(began) < within, "{what}: not within {within:?}");
             self.step(&mut buf);
         }
-        self.now.since(began)
+        self.now().since(began)
     }
 
     /// Whether these hosts are ready, and are all the members that each of them sees.

@@ -6,7 +6,7 @@ use bruit::{Class, MergeRule, Node, NodeId, SharedOp, Span, Write};
 use super::support::{Net, Setup, attribute, durable, shared, value};
 
 fn survey(net: &mut Net, value: &str) {
-    let (write, now) = (net.write(0, durable("k", value)), net.now);
+    let (write, now) = (net.write(0, durable("k", value)), net.now());
     net.node(0).survey_stored(now, write).expect("it is a member");
 }
 
@@ -29,7 +29,7 @@ fn a_confirmed_write_survives_a_power_cut() {
         for host in 0..3 {
             net.crash(host);
             net.start(host);
-            let now = net.now;
+            let now = net.now();
             assert_eq!(attribute(net.node(host), now, "n0", "k"), Some(value.clone()));
         }
         net.run_until("united", Span::secs(8), |net| net.are_united(&[0, 1, 2]));
@@ -43,7 +43,7 @@ fn a_survey_covers_the_earlier_writes_in_other_logs() {
         for nth in 0..2_000 {
             net.write_shared(0, shared(&format!("c{nth}"), MergeRule::Counter, SharedOp::Add(1)));
         }
-        let (last, now) = (net.write(0, Write { class: Class::Urgent, ..durable("k", "v") }), net.now);
+        let (last, now) = (net.write(0, Write { class: Class::Urgent, ..durable("k", "v") }), net.now());
         let survey = if asks_for_disk { Node::survey_stored } else { Node::survey };
         survey(net.node(0), now, last).expect("it is a member");
         net.run_until("the last write", Span::millis(5), |net| attribute(net.node(1), now, "n0", "k").is_some());
@@ -95,7 +95,7 @@ fn a_member_with_a_folder_keeps_a_write_only_on_its_disk() {
         net.hosts[1].files = None;
         let mut net = net.started();
         net.disk(3).calls_left = Some(0);
-        let (write, now) = (net.write(0, durable("k", "v")), net.now);
+        let (write, now) = (net.write(0, durable("k", "v")), net.now());
         net.node(0).survey_kept(now, write).expect("it is a member");
         assert_eq!(held_of(&mut net), (u32::from(!writer_has_folder), 4));
         net.run_for(Span::secs(2));
@@ -121,7 +121,7 @@ fn a_restored_node_that_is_alone_misses_its_members_until_they_are_removed() {
     survey(&mut net, "v");
     net.run_for(Span::secs(1_000));
     assert_eq!(held_of(&mut net), (1, 3));
-    let now = net.now;
+    let now = net.now();
     net.node(0).remove_missing(now).expect("it is a member");
     assert_eq!(held_of(&mut net), (1, 1));
 }

@@ -124,7 +124,7 @@ fn a_busy_store_is_written_every_second_unless_somebody_waits() {
             net.run_for(Span::millis(10));
         }
         assert!((16..=21).contains(&(net.stored(0) - before)), "{} in 20 s with {keys} keys", net.stored(0) - before);
-        let (write, now) = (net.write(0, durable("busy", "last")), net.now);
+        let (write, now) = (net.write(0, durable("busy", "last")), net.now());
         net.node(0).survey_stored(now, write).expect("it is a member");
         net.run_until("stored", Span::millis(100), |net| {
             net.node(0).coverage().is_some_and(|coverage| coverage.held == 1)
@@ -138,7 +138,7 @@ fn a_full_disk_is_reported_and_tried_again() {
     net.disk(1).calls_left = Some(0);
     net.write(0, durable("k", "v"));
     net.run_for(Span::secs(60));
-    let (now, status) = (net.now, net.node(1).snapshot_status().expect("it has a folder"));
+    let (now, status) = (net.now(), net.node(1).snapshot_status().expect("it has a folder"));
     assert!(status.is_failing && !status.is_current && (8..=11).contains(&status.failures), "{status:?}");
     assert!(net.are_united(&[0, 1]) && attribute(net.node(1), now, "n0", "k").is_some());
     net.disk(1).calls_left = None;

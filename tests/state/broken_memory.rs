@@ -2,10 +2,12 @@
 //! between them, and one bit is flipped at a time.
 
 use bruit::internals::extensions::state_fetch::{StateFetch, StateRange};
-use bruit::internals::wire::{Binding, Datagram, Header, MIN_MAX_DATAGRAM, Section, State, Writer};
+use bruit::internals::wire::{Datagram, MIN_MAX_DATAGRAM, Section, State};
 use bruit::{Class, Config, Input, Instant, Limits, Node, NodeId, Notice, Phase, Span, Write};
+use bruit_sim::Envelope;
 
-use crate::common::pair::{Pair, addr};
+use crate::common::bare::{BareNetwork, Driver, addr};
+use crate::common::pair::joined_pair;
 use crate::common::params::params_with;
 
 const KEY: &[u8] = b"load";
@@ -25,25 +27,25 @@ fn slot_of(node: &Node, owner: NodeId) -> u32 {
     }
 }
 
-fn run(pair: &mut Pair, span: Span) {
+fn run(pair: &mut BareNetwork, span: Span) {
     let until = pair.now + span;
-    pair.deliver(|_, _| ());
+    pair.exchange(|_, _| ());
     while pair.now < until {
         pair.step(|_, _| ());
     }
 }
 
 /// Two members that hold each other's keys.
-struct Replicas(Pair);
+struct Replicas(BareNetwork);
 
 impl Replicas {
     /// Returns two nodes with the same state. Each has written three keys.
     fn in_step() -> Self {
         let limits = Limits { members: 4, state_keys: 16, events: 64, ..Limits::for_members(4) };
         let params = params_with(&Config::default(), &limits);
-        let mut pair = Pair::joined(&params, 0, Instant::ZERO, |_| ());
+        let mut pair = joined_pair(&params, 0, Instant::ZERO, |_| ());
         run(&mut pair, Span::secs(3));
-        for node in &mut pair.nodes {
+        for node in pair.nodes.iter_mut() {
             for key in [b"addr", KEY, b"zone"] {
                 let write = Write { key, value: Some(VALUE), class: Class::Normal, durable: false, ttl: None };
                 node.handle_input(pair.now, Input::Write(write)).expect("room");
@@ -61,13 +63,13 @@ impl Replicas {
 
     /// Whether both nodes hold all six keys, and their fingerprints are correct and equal.
     fn agrees(&self) -> bool {
-        let Pair { nodes, now } = &self.0;
+        let BareNetwork { nodes, now, .. } = &self.0;
         let holds = |node: &Node| {
             let owners = [self.id(0), self.id(1)];
             let value = |owner, key| node.state(*now, owner, key).map(|view| view.value);
             owners.iter().all(|owner| [&b"addr"[..], KEY, b"zone"].iter().all(|key| value(*owner, key) == Some(VALUE)))
         };
-        let roots = nodes.each_ref().map(|node| (node.state_root(), node.state_root_anew()));
+        let roots = [0, 1].map(|host| (nodes[host].state_root(), nodes[host].state_root_anew()));
         nodes.iter().all(holds) && roots[0] == roots[1] && roots[0].0 == roots[0].1
     }
 
@@ -81,52 +83,34 @@ impl Replicas {
     /// Checks that the first node stops and says why, and that the other one takes that for no farewell.
     fn assert_stops_within(&mut self, span: Span) {
         let (until, id) = (self.0.now + span, self.id(0));
-        let [node, other] = &mut self.0.nodes;
-        let mut buf = [0; MIN_MAX_DATAGRAM];
-        while let Some(due) = node.poll_timeout().filter(|due| *due <= until) {
+        while let Some(due) = self.0.nodes[0].poll_timeout().filter(|due| *due <= until) {
             self.0.now = self.0.now.max(due);
-            node.handle_input(self.0.now, Input::Tick).expect("a tick is never refused");
-            while let Some(sent) = node.poll_transmit(self.0.now, &mut buf) {
-                other
-                    .handle_input(self.0.now, Input::Datagram { from: addr(0), bytes: &buf[..sent.len] })
-                    .expect("taken");
+            self.0.call(0, "tick", Node::tick);
+            while let Some(letter) = self.0.transmit(0) {
+                self.0.deliver(&letter);
             }
         }
+        let node = &mut self.0.nodes[0];
         assert_eq!((node.phase(), node.poll_timeout()), (Phase::Left, None));
         assert!(core::iter::from_fn(|| node.poll_notice()).any(|notice| notice == Notice::MemoryDamaged));
-        assert!(other.members().any(|member| member.id == id && member.state != State::Left));
+        assert!(self.0.nodes[1].members().any(|member| member.id == id && member.state != State::Left));
     }
 
     /// Returns the entries that the first node sends when the second one asks for one datagram of an owner's log: the
     /// version of each, and whether all entries of its page are undamaged. The answer does not arrive. Each request
     /// needs another `nonce`.
     fn told(&mut self, owner: usize, nonce: u32) -> Vec<(u64, bool)> {
-        let Pair { nodes: [asked, asker], now } = &mut self.0;
-        let owner = [asked.me().id, asker.me().id][owner];
-        let (cluster, sender, receiver) = (asker.cluster(), asker.me().boot, asked.me().boot);
-        let counter = asker.counters().datagrams_sent as u32 + nonce;
-        let header = Header {
-            cluster: cluster.tag(),
-            sender: asker.me().id,
-            boot_tag: sender.tag(),
-            intro: None,
-            receiver: Some(receiver.short()),
-            counter,
-            membership: asker.membership_fingerprint() as u32,
-            rumors: Header::part(asker.rumor_root(), counter),
-            state: Header::part(asker.state_root(), counter),
-        };
-        let mut buf = [0; MIN_MAX_DATAGRAM];
-        let mut writer = Writer::new(&mut buf, MIN_MAX_DATAGRAM, &header).expect("room");
+        let (owner, asked, asker) = (self.id(owner), &self.0.nodes[0], &self.0.nodes[1]);
+        let (request, binding) = (Envelope::between(asker, asked), Envelope::between(asked, asker).binding());
+        let request = Envelope { counter: request.counter + u64::from(nonce), ..request.with_fingerprints_of(asker) };
         let all = StateRange { owner, life: 1, after: 0, upto: asker.watermark(owner, 1) };
-        assert_eq!(StateFetch::write(&mut writer, (nonce, 1), [all].into_iter()), 1);
-        let len = writer.finish(&Binding { cluster, sender, receiver: Some(receiver), counter_high: 0 });
-        let input = Input::Datagram { from: addr(1), bytes: &buf[..len] };
-        asked.handle_input(*now, input).expect("a datagram is never refused");
-        let binding = Binding { cluster, sender: receiver, receiver: Some(sender), counter_high: 0 };
+        let bytes = request.write(MIN_MAX_DATAGRAM, |writer| {
+            assert_eq!(StateFetch::write(writer, (nonce, 1), [all].into_iter()), 1);
+        });
+        self.0.nodes[0].receive(self.0.now, addr(1), &bytes);
         let mut told = Vec::new();
-        while let Some(sent) = asked.poll_transmit(*now, &mut buf) {
-            let datagram = Datagram::parse(&buf[..sent.len]).expect("a header");
+        while let Some(letter) = self.0.transmit(0) {
+            let datagram = Datagram::parse(&letter.bytes).expect("a header");
             for section in datagram.open(&binding).expect("well-formed") {
                 let Section::StatePage(page) = section else { continue };
                 told.extend(page.entries().map(|entry| (entry.draft.version, page.is_whole())));
@@ -164,10 +148,10 @@ fn no_snapshot_ends_after_damage() {
     let write = Write { key: KEY, value: Some(VALUE), class: Class::Normal, durable: true, ttl: None };
     replicas.0.nodes[0].handle_input(replicas.0.now, Input::Write(write)).expect("room");
     replicas.flip(0, Node::STATE_ENTRY_BITS);
-    let Pair { nodes: [node, _], now } = &mut replicas.0;
+    let (node, now) = (&mut replicas.0.nodes[0], replicas.0.now);
     node.keep_snapshots();
     node.request_snapshot();
-    let parts: Vec<_> = core::iter::from_fn(|| node.poll_snapshot(*now, 1, &mut [0; 64])).take(1_000).collect();
+    let parts: Vec<_> = core::iter::from_fn(|| node.poll_snapshot(now, 1, &mut [0; 64])).take(1_000).collect();
     assert!(!parts.is_empty() && parts.iter().all(|part| !part.is_last));
     node.request_last_snapshot();
     assert_eq!(node.snapshot_due(), None);

@@ -5,7 +5,8 @@ use core::time::Duration;
 use bruit::{Config, Instant, Limits, Mode, Node, Profile, Span};
 
 use super::support::own;
-use crate::common::pair::{Pair, addr};
+use crate::common::bare::{BareNetwork, Driver, Letter};
+use crate::common::pair::joined_pair;
 use crate::common::params::params_with;
 
 /// The entries that one step of a job may touch.
@@ -13,64 +14,63 @@ const STEP: u64 = 512;
 
 /// Two nodes whose calls are counted. The first one writes.
 struct Counted {
-    pair: Pair,
+    pair: BareNetwork,
     is_cut: bool,
     longest: u64,
     generations: u32,
+}
+
+impl Driver for Counted {
+    fn net(&mut self) -> &mut BareNetwork {
+        &mut self.pair
+    }
+
+    fn call<T>(&mut self, host: usize, method: &'static str, call: impl FnOnce(&mut Node, Instant) -> T) -> T {
+        let before = self.pair.nodes[host].entries_touched();
+        let result = self.pair.call(host, method, call);
+        self.longest = self.longest.max(self.pair.nodes[host].entries_touched() - before);
+        self.read(host);
+        result
+    }
+
+    fn carries(&mut self, _: usize, _: &Letter) -> bool {
+        !self.is_cut
+    }
 }
 
 impl Counted {
     fn new(state_mode: Mode) -> Self {
         let [down_retention, tombstone_retention] = [120, 86_400].map(Duration::from_secs);
         let config = Config { state_mode, down_retention, tombstone_retention, ..Config::new(Profile::Local) };
-        let pair = Pair::joined(&params_with(&config, &Limits::default()), 0, Instant::ZERO, |_| ());
+        let pair = joined_pair(&params_with(&config, &Limits::default()), 0, Instant::ZERO, |_| ());
         let mut counted = Self { pair, is_cut: false, longest: 0, generations: 0 };
         counted.run(Span::secs(3));
         counted
     }
 
-    fn call<T>(&mut self, nth: usize, call: impl FnOnce(&mut Node, Instant) -> T) -> T {
-        let node = &mut self.pair.nodes[nth];
-        let before = node.entries_touched();
-        let result = call(node, self.pair.now);
-        self.longest = self.longest.max(node.entries_touched() - before);
-        while node.poll_event().is_some() {}
-        result
-    }
-
-    /// Passes on all datagrams, and then runs the next timers.
-    fn step(&mut self) {
-        let mut buf = [0; 1_500];
-        while let Some((from, sent)) =
-            (0..2).find_map(|from| Some((from, self.call(from, |node, now| node.poll_transmit(now, &mut buf))?)))
-        {
-            if !self.is_cut {
-                self.call(1 - from, |node, now| node.receive(now, addr(from), &buf[..sent.len]));
-            }
-        }
-        let due = self.pair.nodes.iter().filter_map(Node::poll_timeout).min().expect("members probe");
-        self.pair.now = self.pair.now.max(due);
-        (0..2).for_each(|nth| self.call(nth, Node::tick));
-    }
-
     fn run(&mut self, span: Span) {
         let until = self.pair.now + span;
+        self.exchange(|_, _| ());
         while self.pair.now < until {
-            self.step();
+            self.step(|_, _| ());
         }
     }
 
-    fn run_until(&mut self, is_done: impl Fn(&[Node; 2]) -> bool) {
+    fn run_until(&mut self, is_done: impl Fn(&Node, &Node) -> bool) {
         let until = self.pair.now + Span::secs(3_600);
-        while !is_done(&self.pair.nodes) {
-            assert!(self.pair.now < until, "the nodes hold {:?}", self.pair.nodes.each_ref().map(Node::state_used));
-            self.step();
+        while !is_done(&self.pair.nodes[0], &self.pair.nodes[1]) {
+            assert!(
+                self.pair.now < until,
+                "the nodes hold {:?}",
+                [0, 1].map(|host| self.pair.nodes[host].state_used())
+            );
+            self.step(|_, _| ());
         }
     }
 
     fn agree(&mut self) {
         self.run(Span::secs(5));
-        self.run_until(|[a, b]| a.state_root() == b.state_root() && a.state_used().0 == b.state_used().0);
+        self.run_until(|a, b| a.state_root() == b.state_root() && a.state_used().0 == b.state_used().0);
     }
 
     /// Begins generations that each have an attribute of their own.
@@ -78,8 +78,9 @@ impl Counted {
         for _ in 0..count {
             self.generations += 1;
             let number = self.generations.to_string();
-            self.call(0, |node, now| node.set_tags(now, [("version", number.as_str())])).expect("a short tag");
-            self.call(0, |node, now| node.write(now, own("version", &number))).expect("there is room");
+            self.call(0, "set_tags", |node, now| node.set_tags(now, [("version", number.as_str())]))
+                .expect("a short tag");
+            self.call(0, "write", |node, now| node.write(now, own("version", &number))).expect("there is room");
             self.run(Span::millis(20));
         }
     }
@@ -96,7 +97,7 @@ fn an_owner_of_many_generations_has_one_log() {
         let generation = nodes.pair.nodes[0].me().incarnation.generation();
         nodes.agree();
         nodes.run(Span::secs(5));
-        assert_eq!(nodes.pair.nodes.each_ref().map(|node| node.state_used().1), [1, 1], "{mode:?}");
+        assert_eq!([0, 1].map(|host| nodes.pair.nodes[host].state_used().1), [1, 1], "{mode:?}");
         assert_eq!(nodes.pair.nodes[0].me().incarnation.generation(), generation, "{mode:?}");
         assert!(nodes.longest <= 2 * STEP, "{mode:?}: a call touches {} entries", nodes.longest);
     }

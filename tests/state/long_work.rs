@@ -1,11 +1,10 @@
 //! No call grows with the store, and all calls together grow no faster than the job. Both are counted in the entries that
 //! the calls touch.
 
-#[path = "../../benches/long_work/mod.rs"]
-mod histories;
-
 use bruit::{Config, Limits, MergeRule, Node, SharedOp, SharedValue, SharedWrite, Span};
-use histories::{Entries, HISTORIES, Meter, Network};
+
+use crate::common::bare::Driver;
+use crate::long_work::{self as histories, Entries, HISTORIES, Meter, Network};
 
 const SMALL: u32 = 1_024;
 /// The entries that one step of a job may touch.

@@ -1,81 +1,66 @@
 //! Tests that aggregates cause no memory allocation after a node's start. The nodes contribute and withdraw numbers,
 //! and read all results, while the network loses datagrams.
 
-use std::net::SocketAddr;
-
 use bruit::internals::Rng;
 use bruit::wire::Kind;
-use bruit::{BootId, Class, Config, Identity, Input, Instant, Limits, Name, Node, Sketch, Span, Write};
+use bruit::{BootId, Class, Config, Identity, Input, Instant, Limits, Node, Sketch, Span, Write};
 
 use crate::common::allocations::{Tally, counted};
+use crate::common::bare::{BareNetwork, Driver, Letter, addr};
 use crate::common::params::{identity, params_with};
 
 const NODES: usize = 12;
 const STEPS: u32 = 6_000;
 
-fn addr(nth: usize) -> SocketAddr {
-    SocketAddr::from(([10, 0, 0, nth as u8 + 1], 4_100))
-}
-
 /// A cluster that counts the allocations in all calls of its nodes.
-struct Nodes {
-    nodes: Vec<Node>,
-    now: Instant,
+struct Cluster {
+    net: BareNetwork,
     dice: Rng,
+    loss_permille: u32,
     spent: Tally,
 }
 
-impl Nodes {
+impl Driver for Cluster {
+    fn net(&mut self) -> &mut BareNetwork {
+        &mut self.net
+    }
+
+    fn call<T>(&mut self, host: usize, method: &'static str, call: impl FnOnce(&mut Node, Instant) -> T) -> T {
+        let (spent, result) = counted(|| self.net.call(host, method, call));
+        self.spent = self.spent.and(spent);
+        result
+    }
+
+    fn carries(&mut self, _: usize, _: &Letter) -> bool {
+        self.dice.below(1_000) >= self.loss_permille
+    }
+}
+
+impl Cluster {
     /// Starts the nodes. Every other node has room for only five averages, fewer than the cluster has.
     fn start() -> Self {
-        let start = |nth: usize| {
-            let limits = Limits { averages: if nth.is_multiple_of(2) { 8 } else { 5 }, ..Limits::for_members(16) };
-            let params = params_with(&Config::default(), &limits);
-            let name = Name::new(&format!("n{nth}")).expect("a name");
-            let boot = BootId::from_u64(nth as u64 + 1);
-            let identity = Identity { name, cluster: "averages", addr: addr(nth), boot, zone: "z", tags: &[] };
-            Node::new(params, &identity, nth as u64, Instant::ZERO).expect("a usable identity")
-        };
-        let (nodes, dice) = ((0..NODES).map(start).collect(), Rng::from_seed(1));
-        let mut all = Self { nodes, now: Instant::ZERO, dice, spent: Tally::default() };
+        let (net, dice) = (BareNetwork::new(Instant::ZERO), Rng::from_seed(1));
+        let mut all = Self { net, dice, loss_permille: 0, spent: Tally::default() };
         for nth in 0..NODES {
-            let seeds: &[SocketAddr] = if nth == 0 { &[] } else { &[addr(0)] };
-            all.give(nth, Input::Join(seeds));
+            let limits = Limits { averages: if nth.is_multiple_of(2) { 8 } else { 5 }, ..Limits::for_members(16) };
+            let boot = BootId::from_u64(nth as u64 + 1);
+            let identity = Identity { zone: "z", ..identity(&format!("n{nth}"), "averages", addr(nth), boot) };
+            let node = Node::new(params_with(&Config::default(), &limits), &identity, nth as u64, Instant::ZERO);
+            all.net.nodes.insert(nth, node.expect("a usable identity"));
+            all.give(nth, Input::Join(&[addr(0)][..nth.min(1)]));
         }
         all
     }
 
     fn give(&mut self, to: usize, input: Input<'_>) {
-        let node = &mut self.nodes[to];
         // Refused inputs must not allocate either.
-        let (spent, _) = counted(|| node.handle_input(self.now, input).is_ok());
-        self.spent = self.spent.and(spent);
+        let _may_be_refused = self.call(to, "handle_input", |node, now| node.handle_input(now, input));
     }
 
     /// Advances the time by 10 ms, runs all timers, and delivers or loses the datagrams that are sent.
-    fn step(&mut self, loss_permille: u32) {
-        self.now += Span::millis(10);
-        let mut wire: Vec<(usize, SocketAddr, Vec<u8>)> = Vec::new();
-        (0..NODES).for_each(|nth| self.give(nth, Input::Tick));
-        loop {
-            for nth in 0..NODES {
-                let mut buf = [0; 1_200];
-                let (node, now) = (&mut self.nodes[nth], self.now);
-                while let (spent, Some(out)) = counted(|| node.poll_transmit(now, &mut buf)) {
-                    self.spent = self.spent.and(spent);
-                    wire.push((nth, out.to, buf[..out.len].to_vec()));
-                }
-                while node.poll_event().is_some() {}
-            }
-            if wire.is_empty() {
-                return;
-            }
-            for (from, to, bytes) in std::mem::take(&mut wire) {
-                let lost = self.dice.below(1_000) < loss_permille;
-                let to = (0..NODES).find(|nth| addr(*nth) == to).filter(|_| !lost);
-                to.into_iter().for_each(|to| self.give(to, Input::Datagram { from: addr(from), bytes: &bytes }));
-            }
-        }
+    fn advance(&mut self) {
+        self.net.now += Span::millis(10);
+        self.tick(|_, _| ());
     }
 
     /// Lets a random node contribute a number to an average or withdraw it, write a value to the replicated state, and
@@ -90,13 +75,11 @@ impl Nodes {
             nth,
             Input::Write(Write { key: b"load", value: Some(value), class: Class::Normal, durable: false, ttl: None }),
         );
-        let (node, now) = (&self.nodes[nth], self.now);
-        let (spent, read) = counted(|| {
+        let read = self.call(nth, "aggregate", |node, now| {
             let fold = node.aggregate(now, b"load", Some("z"));
             (fold.quantile(0.9), fold.sum(), node.estimate(&number).map(|estimate| estimate.sum))
         });
         std::hint::black_box(read);
-        self.spent = self.spent.and(spent);
     }
 }
 
@@ -117,17 +100,18 @@ fn aggregation_never_allocates_after_start() {
     (0..100).for_each(|n| assert!(published.record(f64::from(n))));
     let mut buf = [0; 1_000];
     let len = published.encode(&mut buf).expect("it fits");
-    let mut all = Nodes::start();
-    (0..500).for_each(|_| all.step(0));
-    assert!(all.nodes.iter().all(|node| node.members_up() as usize == NODES), "all have joined");
+    let mut all = Cluster::start();
+    (0..500).for_each(|_| all.advance());
+    assert!(all.net.nodes.iter().all(|node| node.members_up() as usize == NODES), "all have joined");
+    all.loss_permille = 100;
     for step in 0..STEPS {
         if step % 20 == 0 {
             all.act(&buf[..len]);
         }
-        all.step(100);
+        all.advance();
     }
-    let sent: u64 = all.nodes.iter().map(|node| node.counters().sent(Kind::Averages)).sum();
-    let refused: u64 = all.nodes.iter().map(|node| node.counters().averages_refused).sum();
+    let sent: u64 = all.net.nodes.iter().map(|node| node.counters().sent(Kind::Averages)).sum();
+    let refused: u64 = all.net.nodes.iter().map(|node| node.counters().averages_refused).sum();
     assert!(sent > u64::from(STEPS) && refused > 0, "{sent} sent, {refused} refused");
     assert_eq!(all.spent.allocations, 0, "{:?}", all.spent);
 }

@@ -7,11 +7,10 @@
 use std::collections::BTreeMap;
 
 use bruit::{
-    Class, FastSuspicion, Input, Order, Phase, Publication, Question, QuestionEvent, SharedOp, SharedWrite, Span,
-    Topic, Write,
+    Class, DropReason, FastSuspicion, Input, Order, Phase, Publication, Question, QuestionEvent, SharedOp, SharedWrite,
+    Span, Topic, Write,
 };
-
-use bruit::wire::MAX_MAX_DATAGRAM;
+use bruit_histories::swarm::junk;
 
 use crate::forge::forge;
 use crate::hosts::{HOSTS, Hosts, LONG_RUMOR, is_long};
@@ -90,16 +89,16 @@ fn questions_allocate_nothing() {
         let (host, len) = (all.any_host(), [0, 10, 1_024, 3_000, payload.len()][all.dice.below(5) as usize]);
         let topic = ["a", "b", "bruit.c"][round % 3];
         if round % 20 < 3 {
-            let asked = all.call(host, |node, now| node.ask(now, &Question::new(topic, &payload[..len])));
+            let asked = all.operate(host, |node, now| node.ask(now, &Question::new(topic, &payload[..len])));
             if let Some(Ok(id)) = asked.filter(|_| round % 7 == 0) {
-                all.call(host, |node, now| node.cancel_question(now, id));
+                all.operate(host, |node, now| node.cancel_question(now, id));
             }
         } else if round % 500 == 499 {
             all.kill(host);
             all.restart(host);
         }
         for host in 0..HOSTS {
-            all.call(host, |node, now| {
+            all.operate(host, |node, now| {
                 let _may_be_taken = node.answer(topic);
                 while let Some(event) = node.poll_question(now) {
                     match event {
@@ -151,14 +150,14 @@ fn play_folds(seed: u64) -> BTreeMap<String, u64> {
             all.survey_last_write(host);
             all.run_for(Span::secs(1));
             all.kill(host);
-            all.start(host, &[all.parties[(host + 1) % away].addr]);
+            all.start(host, &[all.parties[(host + 1) % away].actor.addr]);
             all.run_for(Span::secs(1));
         }
         all.run_for(Span::secs(20));
     }
     // Nodes forget a publisher that has gone only after a long time without a restart of their own.
     let publication = Publication { topic: Topic::new("last"), class: Class::Normal, payload: b"last words" };
-    all.call(0, |node, now| node.publish(now, publication).expect("there is room"));
+    all.operate(0, |node, now| node.publish(now, publication).expect("there is room"));
     all.run_for(Span::secs(1));
     all.kill(0);
     all.run_for(Span::secs(100));
@@ -173,16 +172,21 @@ fn inject(all: &mut Hosts) {
     if from == to && all.dice.below(10) > 0 {
         return;
     }
-    let mut buf = [0; MAX_MAX_DATAGRAM + 100];
-    let (damage, len) = forge(&mut all.dice, &all.parties[from], &all.parties[to], &all.parties, &mut buf);
-    all.saw(format!("forged, damage {damage:?}"));
-    let source = if all.dice.below(10) == 0 { all.parties[HOSTS].addr } else { all.parties[from].addr };
+    let Some(node) = all.net.nodes.get(to) else { return };
+    let (what, datagrams) = if all.dice.below(5) == 0 {
+        let reason = DropReason::ALL[all.dice.below(DropReason::ALL.len() as u32) as usize];
+        (format!("junk {}", reason.name()), junk(node, reason))
+    } else {
+        ("forged".to_owned(), vec![forge(&mut all.dice, all.parties[from], node, &all.parties, all.net.now)])
+    };
+    all.saw(what);
+    let source = all.parties[if all.dice.below(10) == 0 { HOSTS } else { from }].actor.addr;
     // Sometimes deliver so many copies of a datagram that the node has no room for all of its answers.
     let copies = if all.dice.below(200) == 0 { 100 } else { 1 };
-    for _ in 0..copies {
-        all.give(to, Input::Datagram { from: source, bytes: &buf[..len] }).expect("a datagram is never an error");
+    for bytes in datagrams.iter().flat_map(|bytes| core::iter::repeat_n(bytes, copies)) {
+        all.give(to, Input::Datagram { from: source, bytes }).expect("a datagram is never an error");
     }
-    all.drain(to);
+    all.attend(to);
 }
 
 /// Restarts a random host if it is down. Otherwise gives it a random command, or lets it fail.
@@ -199,7 +203,7 @@ fn act(all: &mut Hosts) {
         }
         1 => {
             let told = all.give(host, Input::Leave);
-            all.drain(host);
+            all.attend(host);
             all.saw(if told.is_ok() { "leaves" } else { "leaves refused" });
         }
         2..5 => {
@@ -212,12 +216,12 @@ fn act(all: &mut Hosts) {
             if all.give(host, Input::Remove(dead)).is_ok() {
                 all.saw("removals");
             }
-            all.drain(host);
+            all.attend(host);
         }
         8 => {
-            let seeds = [all.any_host(), all.any_host(), all.any_host()].map(|h| all.parties[h].addr);
+            let seeds = [all.any_host(), all.any_host(), all.any_host()].map(|h| all.parties[h].actor.addr);
             let told = all.give(host, Input::Join(&seeds));
-            all.drain(host);
+            all.attend(host);
             all.saw(if told.is_ok() { "further seeds" } else { "further seeds refused" });
         }
         9 => {
@@ -259,10 +263,10 @@ fn publish(all: &mut Hosts, host: usize) {
         let told = all.give(host, Input::Publish(Publication { topic, class, payload }));
         all.saw(if told.is_ok() { "publications" } else { "publications refused" });
         if !at_once {
-            all.drain(host);
+            all.attend(host);
         }
     }
-    all.drain(host);
+    all.attend(host);
 }
 
 /// Adds, changes or removes a node's subscription to a topic.
@@ -276,7 +280,7 @@ fn subscribe(all: &mut Hosts, host: usize) {
     };
     let told = all.give(host, input);
     all.saw(if told.is_ok() { what } else { "subscriptions refused" });
-    all.drain(host);
+    all.attend(host);
 }
 
 /// Changes which keys a node watches. Then writes one key, or so many that the store is full.
@@ -303,7 +307,7 @@ fn write(all: &mut Hosts, host: usize) {
             (false, _) => "writes refused",
         });
     }
-    all.drain(host);
+    all.attend(host);
 }
 
 /// Writes keys that all nodes may write.
@@ -320,14 +324,14 @@ fn write_shared(all: &mut Hosts, host: usize) {
         let told = all.give(host, Input::WriteShared(write));
         all.saw(if told.is_ok() { "shared writes" } else { "shared writes refused" });
     }
-    all.drain(host);
+    all.attend(host);
 }
 
 /// Does one of three things: asks all members whether they hold a write, contributes a number to an average, or deletes
 /// the replicated state.
 fn ask_or_average(all: &mut Hosts, host: usize) {
     let about = all.any_host();
-    let (owner, generation) = (all.parties[about].id, all.parties[about].incarnation.generation());
+    let (owner, generation) = (all.parties[about].actor.id(), all.parties[about].incarnation.generation());
     let value = (all.dice.below(4) > 0).then(|| f64::from(all.dice.below(100)));
     let name = [&b"load"[..], b"users", b"free"][all.dice.below(3) as usize];
     let (input, what) = match all.dice.below(20) {
@@ -338,5 +342,5 @@ fn ask_or_average(all: &mut Hosts, host: usize) {
     };
     let told = all.give(host, input);
     all.saw(if told.is_ok() { what } else { "contributions or questions refused" });
-    all.drain(host);
+    all.attend(host);
 }

@@ -6,7 +6,8 @@ use bruit::wire::MAX_MAX_DATAGRAM;
 use bruit::{Input, Instant, Profile, Span};
 
 use crate::common::allocations::counted;
-use crate::common::pair::{Pair, addr};
+use crate::common::bare::addr;
+use crate::common::pair::joined_pair;
 use crate::common::params::params;
 
 #[test]
@@ -20,7 +21,7 @@ fn check(cipher: Cipher) {
     let sealing = Sealing::new(Keyring::new([key]).expect("a key"));
     let params = params(Profile::Lan, 16);
     let params = params.with_sealing(sealing.clone()).expect("rumors are short enough");
-    let mut pair = Pair::joined(&params, 7, Instant::ZERO + Span::secs(1), |_| ());
+    let mut pair = joined_pair(&params, 7, Instant::ZERO + Span::secs(1), |_| ());
     let (mut kept, mut kept_len, mut buf) = ([0; MAX_MAX_DATAGRAM], 0, [0; MAX_MAX_DATAGRAM]);
     let (spent, ()) = counted(|| {
         for _ in 0..1_000 {

@@ -2,25 +2,22 @@
 //! surveys. In between, the node writes shared keys, members come and go, and the node restarts from its snapshot. It
 //! must not panic, must stop sending after each input, and must be able to restore each of its snapshots.
 
-mod pages;
-
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
 use bruit::internals::extensions::ExtensionKind;
 use bruit::internals::wire::{Binding, Datagram, MIN_MAX_DATAGRAM, Writer};
 use bruit::{
-    BootId, Class, ClusterKey, Config, Counters, Identity, Input, Instant, Limits, MergeRule, Name, Node, Params,
-    Profile, SharedOp, SharedWrite, Span, Stamp, Write,
+    BootId, Class, Config, Counters, Input, Instant, Limits, MergeRule, Node, Params, Profile, SharedOp, SharedWrite,
+    Span, Stamp, Write,
 };
+use bruit_sim::{Envelope, Writable};
 
-use super::voters::profile;
-use super::{DRAIN_MAX, STEPS_MAX};
-use crate::cast::{Actor, CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::record::Record;
-use crate::reseal::{CHECK, reseal};
-use pages::{KEYS, Pages, id_bytes};
+use super::{DRAIN_MAX, STEPS_MAX, new_node};
+use crate::common::cast::{Actor, CAST};
+use crate::common::generate::extensions::{profile, section};
+use crate::common::generate::pages::{self, KEYS, Pages};
+use crate::common::record::Record;
 
 /// The maximum number of timers that one step runs.
 const TICKS_MAX: usize = 100;
@@ -79,12 +76,6 @@ pub fn run(input: &[u8]) -> Reached {
     stage.reached
 }
 
-fn new_node(params: Params, boot: BootId, now: Instant) -> Node {
-    let name = Name::new(CAST[0].name).expect("a good name");
-    let identity = Identity { name, cluster: LABEL, addr: CAST[0].addr, boot, zone: "", tags: &[] };
-    Node::new(params, &identity, 1, now).expect("a good identity")
-}
-
 impl Stage {
     fn new(u: &mut Unstructured<'_>) -> Result<Self> {
         let limits = Limits {
@@ -110,7 +101,7 @@ impl Stage {
             node,
             now: Instant::ZERO,
             counter: 0,
-            pages: Pages::new(u.arbitrary()?),
+            pages: Pages::new(&CAST, u.arbitrary()?),
             manners: [*u.choose(&[Manner::Confirms, Manner::Confirms, Manner::Competes])?; CAST.len()],
             request: [0; 32],
             nonce: [0; 4],
@@ -137,7 +128,7 @@ impl Stage {
             }
             25 => self.manners[nth] = *u.choose(&[Manner::Silent, Manner::Confirms, Manner::Competes])?,
             26 | 27 => {
-                let section = self.section(u)?;
+                let section = self.pages.fold_section(u, self.request, self.nonce)?;
                 self.say(from, |_| true, &section);
             }
             28 | 29 => self.store(u.int_in_range(1..=40)?, u.ratio(7, 8)?),
@@ -184,52 +175,17 @@ impl Stage {
         Ok(())
     }
 
-    /// Returns a section of a fold or of a survey of logs.
-    fn section(&mut self, u: &mut Unstructured<'_>) -> Result<Vec<u8>> {
-        let number = |u: &mut Unstructured<'_>| u.choose(&[0, 1, 2, 5_000, u32::MAX]).map(|n| n.to_le_bytes());
-        let member = if u.arbitrary()? { [0; 8] } else { u.choose(&CAST)?.id().as_u64().to_le_bytes() };
-        let (mut request, checkpoint) = (self.request, id_bytes(self.pages.checkpoint(u)?));
-        Ok(match u.int_in_range(0..=7)? {
-            0..=2 => {
-                // The digest stays right if the request keeps its era.
-                let era = if u.ratio(3, 4)? { [request[4], request[5], request[6], request[7]] } else { number(u)? };
-                request[..8].copy_from_slice([number(u)?, era].as_flattened());
-                request[16..].copy_from_slice(&[&number(u)?[..], &number(u)?, &member].concat());
-                section(ExtensionKind::FoldRequest, 1, &[&request])
-            }
-            3 => {
-                let nonce = if u.ratio(3, 4)? { &request[..4] } else { &checkpoint[..4] };
-                section(ExtensionKind::FoldVote, 1, &[nonce, &number(u)?, &member, &[u.int_in_range(0..=1)?]])
-            }
-            4 | 5 => section(ExtensionKind::FoldNotes, 1, &[&checkpoint, &[u.int_in_range(0..=1)?]]),
-            6 => {
-                let (flags, logs) = ([u.int_in_range(0..=1)?, 0, 0, 0], [self.pages.stamp(u)?, self.pages.stamp(u)?]);
-                section(
-                    ExtensionKind::SurveyOfLogs,
-                    2,
-                    &[&number(u)?, &flags, logs.map(Stamp::to_bytes).as_flattened()],
-                )
-            }
-            _ => {
-                let rest = [u.int_in_range(0..=4)?, u.int_in_range(0..=17)?, u.int_in_range(0..=9)?, 0, 0, 0, 0, 0];
-                section(ExtensionKind::LogsSurveyed, 1, &[&self.nonce, &[0; 32], &rest])
-            }
-        })
-    }
-
     /// Hands the node a datagram with what `write` writes, and then the bytes of a further section.
     fn say(&mut self, from: Actor, write: impl FnOnce(&mut Writer<'_>) -> bool, section: &[u8]) {
         self.counter += 1;
         let (to, membership) = (Some(self.node.me().boot), self.node.membership_fingerprint() as u32);
         let state = self.node.state_root();
-        let envelope = Envelope { from, to, introduces: true, counter: self.counter, membership, state };
-        let mut buf = [0; MIN_MAX_DATAGRAM];
-        let mut writer = Writer::new(&mut buf, MIN_MAX_DATAGRAM, &envelope.header()).expect("room");
-        assert!(Record::Ack { nonce: 0 }.push(&mut writer));
-        let _may_be_too_long = write(&mut writer);
-        let len = writer.finish(&envelope.binding());
-        let mut bytes = [&buf[..len - CHECK], section, &[0; CHECK]].concat();
-        reseal(&mut bytes, &envelope);
+        let envelope = Envelope { to, membership, state, ..from.envelope(self.counter) };
+        let mut bytes = envelope.write(MIN_MAX_DATAGRAM, |writer| {
+            assert!(Record::Ack { nonce: 0 }.push(writer));
+            let _may_be_too_long = write(writer);
+        });
+        envelope.append(&mut bytes, section);
         self.node.handle_input(self.now, Input::Datagram { from: from.addr, bytes: &bytes }).expect("no command");
     }
 
@@ -265,7 +221,7 @@ impl Stage {
 
     fn answer(&mut self, actor: Actor, manner: Manner, bytes: &[u8]) {
         let datagram = Datagram::parse(bytes).expect("a header of the node");
-        let (cluster, receiver) = (ClusterKey::from_label(LABEL), datagram.header.receiver.map(|_| actor.boot));
+        let (cluster, receiver) = (self.node.cluster(), datagram.header.receiver.map(|_| actor.boot));
         let binding = Binding { cluster, sender: self.node.me().boot, receiver, counter_high: 0 };
         let sections = datagram.open(&binding).expect("a datagram of the node");
         for record in Record::all(sections) {
@@ -347,10 +303,4 @@ impl Stage {
         self.reached.counters += self.node.counters();
         self.reached.checkpoints += self.node.folding().checkpoints;
     }
-}
-
-/// Returns the bytes of a section with `count` records.
-fn section(kind: ExtensionKind, count: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let body = parts.concat();
-    [&[kind.code(), count][..], &(body.len() as u16).to_le_bytes(), &body].concat()
 }

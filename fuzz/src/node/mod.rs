@@ -12,25 +12,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use bruit::internals::extensions::rumor_ends::{RawEndsRequest, RawRumorEnd};
-use bruit::internals::extensions::rumor_start::RawRumorStartRequest;
 use bruit::internals::wire::{
-    Binding, Claim, Cookie, Datagram, Kind, MAX_MAX_DATAGRAM, NackReason, Progress, RumorIds, Sections, SeedStatus,
-    State, StatePoint, StateWant, Writer,
+    Claim, Cookie, Datagram, Kind, MAX_MAX_DATAGRAM, NackReason, Progress, RumorIds, Sections, SeedStatus, State,
+    StatePoint, StateWant,
 };
 use bruit::seal::{Key, Keyring, SealDrops, Sealing};
 use bruit::{
     BootId, Class, ClusterKey, Config, Counters, Event, FastSuspicion, Identity, Incarnation, Input, Instant, Limits,
-    Name, Node, NodeId, Order, Params, Phase, Profile, Publication, RumorId, Span, Topic, Write,
+    Node, NodeId, Order, Params, Phase, Profile, Publication, RumorId, Span, Topic, Write,
 };
+use bruit_sim::Envelope;
 
-use crate::cast::{Actor, CAST, LABEL};
-use crate::common::params::smallest_limits;
-use crate::envelope::Envelope;
-use crate::generate;
-use crate::record::{Member, Record, Tone};
-use crate::reseal::{CHECK, reseal};
-use crate::seal_bytes::{self, seal};
+use crate::common::cast::{Actor, CAST, LABEL};
+use crate::common::generate;
+use crate::common::generate::extensions::RumorBound;
+use crate::common::params::{identity, smallest_limits};
+use crate::common::record::{Member, Record, Tone};
+use crate::common::seal_bytes::{self, seal};
 
 /// The maximum number of steps in a script. It is high enough to fill every small capacity, and low enough for a fast
 /// run.
@@ -85,6 +83,11 @@ fn script(stage: &mut Stage, u: &mut Unstructured<'_>) -> Result<()> {
         stage.check();
     }
     Ok(())
+}
+
+/// Creates the node `CAST[0]`, without a zone or tags.
+fn new_node(params: Params, boot: BootId, now: Instant) -> Node {
+    Node::new(params, &identity(CAST[0].name, LABEL, CAST[0].addr, boot), 1, now).expect("a good identity")
 }
 
 /// The node under test, the datagrams that it has sent, and a copy of its member table.
@@ -182,9 +185,7 @@ impl Stage {
             params = params.with_fast_suspicion(fast).expect("the defaults fit every profile");
         }
         let [me, seed, ..] = CAST;
-        let name = Name::new(me.name).expect("a good name");
-        let identity =
-            Identity { name, cluster: LABEL, addr: me.addr, boot: me.boot, zone: "z", tags: &[("role", "db")] };
+        let identity = Identity { zone: "z", tags: &[("role", "db")], ..identity(me.name, LABEL, me.addr, me.boot) };
         let node = Node::new(params, &identity, 1, Instant::ZERO).expect("a good identity");
         let mut stage = Self {
             node,
@@ -326,26 +327,11 @@ impl Stage {
 
     /// Asks or tells the node where the rumors of an origin begin or end.
     fn somebody_bounds_rumors(&mut self, u: &mut Unstructured<'_>) -> Result<()> {
-        let origin = u.choose(&CAST)?;
-        let boot = if u.arbitrary()? { origin.boot.tag() } else { u.int_in_range(0..=3)? };
-        let sequence = if u.ratio(7, 8)? { u.int_in_range(0..=200)? } else { u.arbitrary()? };
-        let ago =
-            Span::millis(if u.ratio(7, 8)? { u.int_in_range(0..=200_000)? } else { u.arbitrary::<u32>()?.into() });
+        let (bound, mut written) = (RumorBound::generate(u, &CAST)?, Ok(false));
         let envelope = self.envelope(*u.choose(&CAST[1..])?, Some(CAST[0].boot), u.arbitrary()?);
-        let mut bytes = vec![0; self.node.params().max_datagram()];
-        let max = bytes.len();
-        let mut writer = Writer::new(&mut bytes, max, &envelope.header()).expect("room for a header");
-        let request = RawRumorStartRequest::new(origin.id(), boot, ago);
-        let end = RawRumorEnd::new(RumorId { origin: origin.id(), boot, sequence }, ago);
-        assert!(match u.int_in_range(0..=2)? {
-            0 => request.write(&mut writer),
-            1 => request.answer(sequence).write(&mut writer),
-            _ =>
-                RawRumorEnd::write(&mut writer, [end].into_iter()) == 1
-                    && RawEndsRequest::new((boot > 0).then_some((origin.id(), boot))).write(&mut writer),
-        });
-        let len = writer.finish(&envelope.binding());
-        self.deliver(&envelope, &bytes[..len]);
+        let bytes = envelope.write(self.node.params().max_datagram(), |writer| written = bound.write(u, writer));
+        assert!(written?, "there is room");
+        self.deliver(&envelope, &bytes);
         Ok(())
     }
 
@@ -358,7 +344,7 @@ impl Stage {
         }
         let to = if u.ratio(7, 8)? { Some(CAST[0].boot) } else { None };
         let introduces = u.arbitrary()?;
-        let mut records = generate::records(u, 6)?;
+        let mut records = generate::records(u, &CAST, 6)?;
         if to.is_none() && u.arbitrary()? {
             records.retain(|record| matches!(record, Record::Hello(_) | Record::Whois { .. }));
         }
@@ -375,7 +361,7 @@ impl Stage {
         let membership = if in_step { self.node.membership_fingerprint() as u32 } else { 0xdead_beef };
         // In every third envelope the state fingerprint equals the node's.
         let state = if matches!(self.counter % 3, 0) { self.node.state_root() } else { u64::MAX };
-        Envelope { from, to, introduces, counter: self.counter, membership, state }
+        Envelope { to, introduces, membership, state, ..from.envelope(self.counter) }
     }
 
     fn say(&mut self, envelope: &Envelope, records: &[Record]) {
@@ -437,17 +423,8 @@ impl Stage {
     fn something_is_damaged(&mut self, u: &mut Unstructured<'_>) -> Result<()> {
         let envelope = self.envelope(*u.choose(&CAST[1..])?, Some(CAST[0].boot), u.arbitrary()?);
         let max = self.node.params().max_datagram();
-        let (mut bytes, _) = envelope.seal(&generate::records(u, 2)?, max);
-        if u.ratio(1, 4)? {
-            let len = if u.ratio(1, 4)? { MAX_MAX_DATAGRAM + 1 } else { u.int_in_range(CHECK..=max)? };
-            bytes.resize(len, 0);
-        } else {
-            let at = u.choose_index(bytes.len())?;
-            bytes[at] ^= u.arbitrary::<u8>()?;
-        }
-        if u.arbitrary()? {
-            reseal(&mut bytes, &envelope);
-        }
+        let (mut bytes, _) = envelope.seal(&generate::records(u, &CAST, 2)?, max);
+        generate::damage(u, &envelope, &mut bytes, max)?;
         self.deliver(&envelope, &bytes);
         Ok(())
     }
@@ -493,7 +470,7 @@ impl Stage {
                 uptime_ms: u.arbitrary()?,
                 is_ready: true,
                 status: *u.choose(SeedStatus::ALL)?,
-                held: generate::held(u)?,
+                held: generate::held(u, &CAST)?,
                 members: 1,
                 end: 2,
                 observed: CAST[0].addr,
@@ -504,7 +481,7 @@ impl Stage {
                 let whole = self.counter & 1 == 0;
                 let next = if whole { u32::MAX } else { cursor.saturating_add(1) };
                 answers.push(Record::Page { nonce: *nonce, cursor: *cursor, next, end: u32::MAX });
-                answers.push(generate::record(u, bruit::wire::Kind::Profiles)?);
+                answers.push(generate::record(u, &CAST, Kind::Profiles)?);
             }
             Record::Cookie(cookie) => answers.push(Record::PageRequest {
                 nonce: cookie.nonce,
@@ -512,8 +489,8 @@ impl Stage {
                 cursor: u.int_in_range(0..=cookie.end)?,
                 pages: u.int_in_range(1..=9)?,
             }),
-            Record::Sums(_) => answers.push(generate::record(u, bruit::wire::Kind::Listing)?),
-            Record::StateSums { .. } => answers.push(generate::record(u, bruit::wire::Kind::StateListing)?),
+            Record::Sums(_) => answers.push(generate::record(u, &CAST, Kind::Listing)?),
+            Record::StateSums { .. } => answers.push(generate::record(u, &CAST, Kind::StateListing)?),
             Record::StateWant(want) => answers.push(generate::state_page(u, want.owner, want.life.max(1))?),
             Record::StateListing { logs, .. } => answers.extend(
                 logs.iter()
@@ -536,10 +513,10 @@ impl Stage {
                 answers.push(self.page_of_somebody(u)?);
             }
             Record::Want(id) if *id == actor.id() => {
-                answers.push(generate::record(u, bruit::wire::Kind::Profiles)?);
+                answers.push(generate::record(u, &CAST, Kind::Profiles)?);
             }
             Record::RumorSync { nonce, from } => {
-                let mut page = generate::record(u, bruit::wire::Kind::RumorPage)?;
+                let mut page = generate::record(u, &CAST, Kind::RumorPage)?;
                 if let Record::RumorPage { nonce: n, first, last, digests } = &mut page {
                     (*n, *first) = (*nonce, *from);
                     digests.retain(|digest| (*first..=*last).contains(&digest.origin));
@@ -549,7 +526,7 @@ impl Stage {
             }
             Record::RumorWant(ids) => {
                 for sequence in ids.sequences().take(u.int_in_range(0..=4)?) {
-                    let mut rumor = generate::record(u, bruit::wire::Kind::Rumors)?;
+                    let mut rumor = generate::record(u, &CAST, Kind::Rumors)?;
                     if let Record::Rumor(heard) = &mut rumor {
                         heard.id = RumorId { origin: ids.origin, boot: ids.boot, sequence };
                     }
@@ -738,13 +715,7 @@ impl Stage {
 /// datagram is bound to another process, or broken.
 fn read_as(start: BootId, bytes: &[u8]) -> Option<Vec<Record>> {
     let datagram = Datagram::parse(bytes).ok()?;
-    let header = datagram.header;
-    let binding = Binding {
-        cluster: ClusterKey::from_label(LABEL),
-        sender: CAST[0].boot,
-        receiver: header.receiver.map(|_| start),
-        counter_high: 0,
-    };
+    let binding = Envelope { to: datagram.header.receiver.map(|_| start), ..CAST[0].envelope(0) }.binding();
     let Some(id) = datagram.sealed_by() else { return Some(Record::all(datagram.open(&binding).ok()?)) };
     let key = SECRETS.iter().map(Key::from_bytes).find(|key| key.id() == id)?;
     let mut room = vec![0; bytes.len()];

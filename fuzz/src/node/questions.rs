@@ -6,21 +6,18 @@ use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
 use bruit::internals::extensions::ExtensionKind;
-use bruit::internals::wire::{MIN_MAX_DATAGRAM, Sections, Writer};
+use bruit::internals::wire::{MIN_MAX_DATAGRAM, Sections};
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{
-    Config, Identity, Instant, Limits, Name, Node, Params, Profile, QUESTION_PAYLOAD_MAX, Question, QuestionEvent,
-    QuestionId, QuestionLimits, Span, Topic,
+    Config, Instant, Limits, Node, Params, Profile, QUESTION_PAYLOAD_MAX, Question, QuestionEvent, QuestionId,
+    QuestionLimits, Span,
 };
 
-use super::voters::profile;
-use super::{DRAIN_MAX, SECRETS, STEPS_MAX};
-use crate::cast::{Actor, CAST, LABEL};
-use crate::envelope::Envelope;
-use crate::reseal::{CHECK, reseal};
-use crate::seal_bytes::{self, seal};
+use super::{DRAIN_MAX, SECRETS, STEPS_MAX, new_node};
+use crate::common::cast::{Actor, CAST};
+use crate::common::generate::extensions::{QUESTION_TOPICS as TOPICS, profile, question};
+use crate::common::seal_bytes::{self, seal};
 
-const TOPICS: [&str; 3] = ["a", "bruit.b", "without handler"];
 const LENGTHS: [usize; 8] = [0, 1, 1, 9, 1_024, 1_025, 2_048, QUESTION_PAYLOAD_MAX];
 static PAYLOAD: [u8; QUESTION_PAYLOAD_MAX] = [7; QUESTION_PAYLOAD_MAX];
 
@@ -82,48 +79,16 @@ fn step(
         _ => {
             let invented = Heard { peer: *u.choose(&CAST[1..])?, numbers: [u.arbitrary::<u8>()?.into(), counter] };
             let about = heard.iter().rev().nth(nth % 5).copied().unwrap_or(invented);
-            let (from, to) = (about.peer, Some(CAST[0].boot));
-            let envelope = Envelope { from, to, introduces: true, counter, membership: 0, state: 0 };
-            let plain = datagram(u, &envelope, about, payload.len())?;
+            let (from, envelope) = (about.peer, about.peer.envelope(counter));
+            let (section, profile) = (question(u, counter, about.numbers, payload.len())?, profile(u, from)?);
+            let mut plain = envelope.write(MIN_MAX_DATAGRAM, |writer| assert!(profile.write(writer), "there is room"));
+            envelope.append(&mut plain, &section);
             for (program, bytes) in all.iter_mut().zip([plain.clone(), seal(&plain, &envelope, &SECRETS[0])]) {
                 program.node.receive(*now, from.addr, &bytes);
             }
         }
     }
     Ok(())
-}
-
-/// Returns a datagram with the profile of its sender and a section about an exchange. Some have a changed byte.
-fn datagram(u: &mut Unstructured<'_>, envelope: &Envelope, about: Heard, len: usize) -> Result<Vec<u8>> {
-    let ([to, from], whole) = (about.numbers.map(u64::to_le_bytes), (len as u32).to_le_bytes());
-    let (kind, mut body) = match u.int_in_range(0..=3)? {
-        0 => {
-            let topic = Topic::new(u.choose(&TOPICS)?).as_u64().to_le_bytes();
-            let rest = [0, u.arbitrary()?, 0, 0, u.int_in_range(1..=255)?, 0, u.int_in_range(0..=1)?, 0];
-            (ExtensionKind::QuestionOffer, [&envelope.counter.to_le_bytes()[..], &topic, &whole, &rest].concat())
-        }
-        1 => {
-            let status: u8 = u.int_in_range(0..=9_u8)?.saturating_sub(4);
-            let wanted: u64 = if status == 0 { u.arbitrary()? } else { 0 };
-            (ExtensionKind::QuestionStatus, [&to[..], &from, &wanted.to_le_bytes(), &[status, 0, 0, 0]].concat())
-        }
-        _ => {
-            let index = u.int_in_range(0..=len.saturating_sub(1) / 1_024)?;
-            let bytes = &PAYLOAD[..(len - index * 1_024).min(1_024)];
-            (ExtensionKind::QuestionPiece, [&to[..], &from, &whole, &[index as u8, 0, 0, 0], bytes].concat())
-        }
-    };
-    if u.int_in_range(0..=15)? == 15 {
-        let at = u.choose_index(body.len().min(28))?;
-        body[at] ^= u.arbitrary::<u8>()?;
-    }
-    let mut bytes = vec![0; MIN_MAX_DATAGRAM];
-    let mut writer = Writer::new(&mut bytes, MIN_MAX_DATAGRAM, &envelope.header()).expect("room");
-    assert!(profile(u, envelope.from)?.write(&mut writer), "there is room");
-    let end = writer.finish(&envelope.binding()) - CHECK;
-    let mut bytes = [&bytes[..end], &[kind.code(), 1], &(body.len() as u16).to_le_bytes(), &body, &[0; CHECK]].concat();
-    reseal(&mut bytes, envelope);
-    Ok(bytes)
 }
 
 impl Program {
@@ -137,9 +102,7 @@ impl Program {
             let keys = Keyring::new([Key::from_bytes(&SECRETS[0])]).expect("a key");
             params = params.with_sealing(Sealing::new(keys)).expect("short rumors");
         }
-        let (name, Actor { addr, boot, .. }) = (Name::new(CAST[0].name).expect("a good name"), CAST[0]);
-        let identity = Identity { name, cluster: LABEL, addr, boot, zone: "", tags: &[] };
-        let mut node = Node::new(params, &identity, 1, Instant::ZERO).expect("a good identity");
+        let mut node = new_node(params, CAST[0].boot, Instant::ZERO);
         node.join(Instant::ZERO, &[]).expect("a fresh node may join");
         TOPICS[..2].iter().for_each(|topic| node.answer(topic).expect("room"));
         Self { node, open: BTreeSet::new(), taken: Vec::new(), reached: [0; 2] }

@@ -1,40 +1,48 @@
-//! Generates records of every kind from a string of bytes, which comes from quickcheck or a fuzzer.
+//! Generates the sections of datagrams from a string of bytes, which comes from a fuzzer, quickcheck or a random generator.
+//! This file has the records of all basic kinds, [`extensions`] the other sections, and [`pages`] the logs of shared keys.
 //!
-//! Most ids, boot ids and addresses belong to a fixed set of nodes (the *cast*), so records often refer to members that
-//! the receiver knows. If the bytes run out, the generator goes on as if zeros followed. So every byte string gives a
-//! datagram.
+//! Most ids, boot ids and addresses belong to a few given nodes (the *cast*), so records often refer to members that the
+//! receiver knows. The first of the cast is the receiver. If the bytes run out, the generator goes on as if zeros followed.
+//! So every byte string gives a datagram.
+//!
+//! The inputs in `fuzz/corpus` mean something else if a function reads its bytes in another order.
+
+pub mod extensions;
+pub mod pages;
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use arbitrary::{Result, Unstructured};
 use bruit::internals::wire::{
-    BUCKETS, Claim, Cookie, Digest, Held, Hello, Kind, LogDigest, NackReason, Nature, Progress, RawSequence,
-    RawStateListing, RumorIds, STATE_BUCKETS, SeedStatus, State, StateHead, StatePoint, StateWant,
+    BUCKETS, Claim, Cookie, Digest, Held, Hello, Kind, LogDigest, MAX_MAX_DATAGRAM, NackReason, Nature, Progress,
+    RawSequence, RawStateListing, RumorIds, STATE_BUCKETS, SeedStatus, State, StateHead, StatePoint, StateWant,
 };
 use bruit::{BootId, Class, Incarnation, Mode, NodeId, RumorId, Span, Topic};
+use bruit_sim::Envelope;
+use bruit_sim::passing::CHECKSUM_BYTES;
 
-use super::cast::CAST;
+use super::cast::Actor;
 use super::record::{Averaged, Heard, Member, Record, Tone, Written};
 
 /// Generates up to `max` records of random kinds.
-pub fn records(u: &mut Unstructured<'_>, max: usize) -> Result<Vec<Record>> {
+pub fn records(u: &mut Unstructured<'_>, cast: &[Actor], max: usize) -> Result<Vec<Record>> {
     let count = u.int_in_range(0..=max)?;
     (0..count)
         .map(|_| {
             let kind = *u.choose(Kind::ALL)?;
-            record(u, kind)
+            record(u, cast, kind)
         })
         .collect()
 }
 
 /// Generates a record of the given kind.
-pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
+pub fn record(u: &mut Unstructured<'_>, cast: &[Actor], kind: Kind) -> Result<Record> {
     Ok(match kind {
         Kind::Ping => Record::Ping { nonce: u.arbitrary()? },
         Kind::Ack => Record::Ack { nonce: u.arbitrary()? },
         Kind::PingRequest => Record::PingRequest {
-            target: node_id(u)?,
-            boot_tag: boot_id(u)?.tag(),
+            target: node_id(u, cast)?,
+            boot_tag: boot_id(u, cast)?.tag(),
             nonce: u.arbitrary()?,
             budget: Span::micros(u64::from(u.arbitrary::<u32>()?)),
         },
@@ -42,8 +50,8 @@ pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
             nonce: u.arbitrary()?,
             reason: *u.choose(&[NackReason::Silent, NackReason::Refused, NackReason::Unknown])?,
         },
-        Kind::Claims => Record::Claim(claim(u)?),
-        Kind::Profiles => Record::Profile(member(u)?),
+        Kind::Claims => Record::Claim(claim(u, cast)?),
+        Kind::Profiles => Record::Profile(member(u, cast)?),
         Kind::Leave => Record::Leave { incarnation: incarnation(u)?, nonce: u.arbitrary()? },
         Kind::Hello => {
             let (nonce, incarnation, uptime_ms, joined) =
@@ -51,7 +59,7 @@ pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
             let incarnation = if joined { incarnation } else { Incarnation::default() };
             Record::Hello(Hello { nonce, incarnation, uptime_ms, joined })
         }
-        Kind::Cookie => Record::Cookie(cookie(u)?),
+        Kind::Cookie => Record::Cookie(cookie(u, cast)?),
         Kind::PageRequest => Record::PageRequest {
             nonce: u.arbitrary()?,
             cookie: u.arbitrary()?,
@@ -61,14 +69,14 @@ pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
         Kind::Page => page(u)?,
         Kind::Whois => Record::Whois { counter: u.arbitrary()? },
         Kind::Sums => Record::Sums(sums(u)?),
-        Kind::Listing => listing(u)?,
-        Kind::Want => Record::Want(node_id(u)?),
-        Kind::Rumors => Record::Rumor(heard(u)?),
-        Kind::RumorDigests => Record::Digest(digest(u)?),
-        Kind::RumorFeedback => Record::Feedback(rumor_ids(u)?),
-        Kind::RumorWants => Record::RumorWant(rumor_ids(u)?),
-        Kind::RumorSync => Record::RumorSync { nonce: small(u)?, from: node_id(u)? },
-        Kind::RumorPage => rumor_page(u)?,
+        Kind::Listing => listing(u, cast)?,
+        Kind::Want => Record::Want(node_id(u, cast)?),
+        Kind::Rumors => Record::Rumor(heard(u, cast)?),
+        Kind::RumorDigests => Record::Digest(digest(u, cast)?),
+        Kind::RumorFeedback => Record::Feedback(rumor_ids(u, cast)?),
+        Kind::RumorWants => Record::RumorWant(rumor_ids(u, cast)?),
+        Kind::RumorSync => Record::RumorSync { nonce: small(u)?, from: node_id(u, cast)? },
+        Kind::RumorPage => rumor_page(u, cast)?,
         Kind::StateSums => {
             let mut marks = Box::new([0; STATE_BUCKETS]);
             for _ in 0..u.int_in_range(0..=64)? {
@@ -76,20 +84,22 @@ pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
             }
             Record::StateSums { salt: u.arbitrary()?, marks }
         }
-        Kind::StateListing => state_listing(u)?,
-        Kind::StateWants => Record::StateWant(StateWant { owner: node_id(u)?, life: small(u)?, after: sequence(u)? }),
+        Kind::StateListing => state_listing(u, cast)?,
+        Kind::StateWants => {
+            Record::StateWant(StateWant { owner: node_id(u, cast)?, life: small(u)?, after: sequence(u)? })
+        }
         Kind::StatePage => {
-            let (owner, generation) = (node_id(u)?, small(u)?.max(1));
+            let (owner, generation) = (node_id(u, cast)?, small(u)?.max(1));
             state_page(u, owner, generation)?
         }
         Kind::StateWalk => Record::StateWalk {
             nonce: u.arbitrary()?,
             cookie: if u.arbitrary()? { 0 } else { u.arbitrary()? },
-            from: state_point(u)?.min(StatePoint { life: 0, ..StatePoint::END }),
+            from: state_point(u, cast)?.min(StatePoint { life: 0, ..StatePoint::END }),
             datagrams: u.int_in_range(1..=u8::MAX)?,
         },
-        Kind::StateSpan => state_span(u)?,
-        Kind::Survey => Record::Survey { nonce: small(u)?, owner: node_id(u)?, life: small(u)? },
+        Kind::StateSpan => state_span(u, cast)?,
+        Kind::Survey => Record::Survey { nonce: small(u)?, owner: node_id(u, cast)?, life: small(u)? },
         Kind::Averages => {
             let mut numbers = Vec::new();
             for _ in 0..u.int_in_range(1..=8)? {
@@ -119,13 +129,29 @@ pub fn record(u: &mut Unstructured<'_>, kind: Kind) -> Result<Record> {
     })
 }
 
+/// Damages a datagram of at most `max` bytes: truncates or extends it, or changes one byte. Its checksum may be corrected
+/// afterwards.
+pub fn damage(u: &mut Unstructured<'_>, envelope: &Envelope, datagram: &mut Vec<u8>, max: usize) -> Result<()> {
+    if u.ratio(1, 4)? {
+        let len = if u.ratio(1, 4)? { MAX_MAX_DATAGRAM + 1 } else { u.int_in_range(CHECKSUM_BYTES..=max)? };
+        datagram.resize(len, 0);
+    } else {
+        let at = u.choose_index(datagram.len())?;
+        datagram[at] ^= u.arbitrary::<u8>()?;
+    }
+    if u.arbitrary()? {
+        envelope.reseal(datagram);
+    }
+    Ok(())
+}
+
 /// Generates a sequence number, mostly a small one.
 fn sequence(u: &mut Unstructured<'_>) -> Result<u64> {
     if u.ratio(7, 8)? { u.int_in_range(0..=80) } else { u.int_in_range(0..=RawSequence::MAX) }
 }
 
-fn heard(u: &mut Unstructured<'_>) -> Result<Heard> {
-    let id = RumorId { origin: node_id(u)?, boot: boot_id(u)?.tag(), sequence: sequence(u)?.max(1) };
+fn heard(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Heard> {
+    let id = RumorId { origin: node_id(u, cast)?, boot: boot_id(u, cast)?.tag(), sequence: sequence(u)?.max(1) };
     let len = u.int_in_range(0..=80)?;
     Ok(Heard {
         id,
@@ -138,10 +164,10 @@ fn heard(u: &mut Unstructured<'_>) -> Result<Heard> {
     })
 }
 
-fn digest(u: &mut Unstructured<'_>) -> Result<Digest> {
+fn digest(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Digest> {
     Ok(Digest {
-        origin: node_id(u)?,
-        boot: boot_id(u)?.tag(),
+        origin: node_id(u, cast)?,
+        boot: boot_id(u, cast)?.tag(),
         complete: sequence(u)?,
         ahead: if u.arbitrary()? { 0 } else { u.arbitrary()? },
         kept: u.arbitrary()?,
@@ -149,18 +175,18 @@ fn digest(u: &mut Unstructured<'_>) -> Result<Digest> {
     })
 }
 
-fn rumor_ids(u: &mut Unstructured<'_>) -> Result<RumorIds> {
+fn rumor_ids(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<RumorIds> {
     let which = u.arbitrary::<u64>()?.max(1);
-    Ok(RumorIds { origin: node_id(u)?, boot: boot_id(u)?.tag(), base: sequence(u)?, which })
+    Ok(RumorIds { origin: node_id(u, cast)?, boot: boot_id(u, cast)?.tag(), base: sequence(u)?, which })
 }
 
-fn rumor_page(u: &mut Unstructured<'_>) -> Result<Record> {
-    let (a, b) = (node_id(u)?, node_id(u)?);
+fn rumor_page(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Record> {
+    let (a, b) = (node_id(u, cast)?, node_id(u, cast)?);
     let (first, last) =
         if u.arbitrary()? { (NodeId::from_u64(0), NodeId::from_u64(u64::MAX)) } else { (a.min(b), a.max(b)) };
     let mut digests = Vec::new();
     for _ in 0..u.int_in_range(0..=6)? {
-        let digest = digest(u)?;
+        let digest = digest(u, cast)?;
         if (first..=last).contains(&digest.origin) {
             digests.push(digest);
         }
@@ -218,11 +244,11 @@ fn written(u: &mut Unstructured<'_>, head: &StateHead, version: u64) -> Result<W
     Ok(Written { check: entry.entry().draft.hash(head.owner, head.life), ..entry })
 }
 
-fn state_listing(u: &mut Unstructured<'_>) -> Result<Record> {
+fn state_listing(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Record> {
     let (first, last) = if u.arbitrary()? {
         (NodeId::from_u64(0), NodeId::from_u64(u64::MAX))
     } else {
-        let (a, b) = (node_id(u)?, node_id(u)?);
+        let (a, b) = (node_id(u, cast)?, node_id(u, cast)?);
         (a.min(b), a.max(b))
     };
     let mut head = RawStateListing::new(first, last, u.arbitrary()?, *u.choose(&Mode::ALL)?, u.arbitrary()?);
@@ -231,7 +257,7 @@ fn state_listing(u: &mut Unstructured<'_>) -> Result<Record> {
     }
     let mut logs = Vec::new();
     for _ in 0..u.int_in_range(0..=8)? {
-        let (owner, known) = (node_id(u)?, (sequence(u)?, u.arbitrary()?));
+        let (owner, known) = (node_id(u, cast)?, (sequence(u)?, u.arbitrary()?));
         if (first..=last).contains(&owner) {
             head.add(bruit::internals::wire::state_bucket_of(owner));
             logs.push(LogDigest::of(owner, small(u)?.max(1), known, head.salt()));
@@ -247,26 +273,26 @@ fn averaged(u: &mut Unstructured<'_>) -> Result<Averaged> {
     Ok(Averaged { id: u64::from(small(u)?), version: sequence(u)?, given, left })
 }
 
-fn state_point(u: &mut Unstructured<'_>) -> Result<StatePoint> {
+fn state_point(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<StatePoint> {
     if u.ratio(1, 4)? {
         return Ok(*u.choose(&[StatePoint::START, StatePoint::END])?);
     }
-    Ok(StatePoint { owner: node_id(u)?, life: small(u)?, after: sequence(u)? })
+    Ok(StatePoint { owner: node_id(u, cast)?, life: small(u)?, after: sequence(u)? })
 }
 
-fn state_span(u: &mut Unstructured<'_>) -> Result<Record> {
-    let (a, b) = (state_point(u)?, state_point(u)?);
+fn state_span(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Record> {
+    let (a, b) = (state_point(u, cast)?, state_point(u, cast)?);
     let (from, to) = if a == b { (StatePoint::START, StatePoint::END) } else { (a.min(b), a.max(b)) };
     let (a, b) = (u.int_in_range(1..=u8::MAX)?, u.int_in_range(1..=u8::MAX)?);
     Ok(Record::StateSpan { nonce: u.arbitrary()?, from, to, part: a.min(b), parts: a.max(b) })
 }
 
-fn node_id(u: &mut Unstructured<'_>) -> Result<NodeId> {
-    if u.ratio(3, 4)? { Ok(u.choose(&CAST)?.id()) } else { Ok(NodeId::from_u64(u.arbitrary()?)) }
+fn node_id(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<NodeId> {
+    if u.ratio(3, 4)? { Ok(u.choose(cast)?.id()) } else { Ok(NodeId::from_u64(u.arbitrary()?)) }
 }
 
-fn boot_id(u: &mut Unstructured<'_>) -> Result<BootId> {
-    if u.ratio(3, 4)? { Ok(u.choose(&CAST)?.boot) } else { Ok(BootId::from_u64(u.arbitrary()?)) }
+fn boot_id(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<BootId> {
+    if u.ratio(3, 4)? { Ok(u.choose(cast)?.boot) } else { Ok(BootId::from_u64(u.arbitrary()?)) }
 }
 
 /// Generates a mostly small number, for fields such as cursors and generations.
@@ -283,9 +309,9 @@ fn state(u: &mut Unstructured<'_>) -> Result<State> {
 }
 
 /// Generates a valid address, mostly that of a known test node.
-fn address(u: &mut Unstructured<'_>) -> Result<SocketAddr> {
+fn address(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<SocketAddr> {
     if u.ratio(3, 4)? {
-        return Ok(u.choose(&CAST)?.addr);
+        return Ok(u.choose(cast)?.addr);
     }
     let port = u.int_in_range(1..=u16::MAX)?;
     let ip = if u.arbitrary()? {
@@ -299,34 +325,34 @@ fn address(u: &mut Unstructured<'_>) -> Result<SocketAddr> {
     Ok(SocketAddr::new(ip, port))
 }
 
-fn claim(u: &mut Unstructured<'_>) -> Result<Claim> {
-    let subject = node_id(u)?;
-    claim_about(u, subject)
+fn claim(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Claim> {
+    let subject = node_id(u, cast)?;
+    claim_about(u, cast, subject)
 }
 
-fn claim_about(u: &mut Unstructured<'_>, subject: NodeId) -> Result<Claim> {
+fn claim_about(u: &mut Unstructured<'_>, cast: &[Actor], subject: NodeId) -> Result<Claim> {
     Ok(Claim {
         subject,
         incarnation: incarnation(u)?,
         state: state(u)?,
-        accuser: if u.arbitrary()? { node_id(u)?.tag() } else { 0 },
-        boot: boot_id(u)?.short(),
+        accuser: if u.arbitrary()? { node_id(u, cast)?.tag() } else { 0 },
+        boot: boot_id(u, cast)?.short(),
     })
 }
 
-fn member(u: &mut Unstructured<'_>) -> Result<Member> {
+fn member(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Member> {
     let (name, boot) = if u.ratio(3, 4)? {
-        let actor = u.choose(&CAST)?;
+        let actor = u.choose(cast)?;
         (actor.name.to_owned(), if u.ratio(3, 4)? { actor.boot } else { BootId::from_u64(u.arbitrary()?) })
     } else {
         (format!("x{}", text(u, 62)?), BootId::from_u64(u.arbitrary()?))
     };
-    let claim = Claim { boot: boot.short(), ..claim_about(u, NodeId::from_name(&name))? };
+    let claim = Claim { boot: boot.short(), ..claim_about(u, cast, NodeId::from_name(&name))? };
     let (kind, version): (u8, u8) = u.arbitrary()?;
     Ok(Member {
         claim,
         boot,
-        addr: address(u)?,
+        addr: address(u, cast)?,
         protocol: if kind < 240 { bruit::internals::wire::PROTOCOL } else { version },
         name,
         zone: text(u, 16)?,
@@ -361,29 +387,29 @@ fn tags(u: &mut Unstructured<'_>) -> Result<Vec<u8>> {
 
 /// Generates the record that a seed has of the last member with the name of a joining node, or `None` if the seed has
 /// no such record.
-pub fn held(u: &mut Unstructured<'_>) -> Result<Option<Held>> {
+pub fn held(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Option<Held>> {
     if !u.arbitrary()? {
         return Ok(None);
     }
     Ok(Some(Held {
         incarnation: incarnation(u)?,
-        boot: boot_id(u)?,
+        boot: boot_id(u, cast)?,
         state: state(u)?,
-        addr: if u.arbitrary()? { Some(address(u)?) } else { None },
+        addr: if u.arbitrary()? { Some(address(u, cast)?) } else { None },
     }))
 }
 
-fn cookie(u: &mut Unstructured<'_>) -> Result<Cookie> {
+fn cookie(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Cookie> {
     Ok(Cookie {
         nonce: u.arbitrary()?,
         cookie: u.arbitrary()?,
         uptime_ms: u.arbitrary()?,
         is_ready: u.arbitrary()?,
         status: *u.choose(SeedStatus::ALL)?,
-        held: held(u)?,
+        held: held(u, cast)?,
         members: small(u)?,
         end: small(u)?,
-        observed: address(u)?,
+        observed: address(u, cast)?,
     })
 }
 
@@ -405,16 +431,16 @@ fn sums(u: &mut Unstructured<'_>) -> Result<Box<[u64; BUCKETS]>> {
     Ok(sums)
 }
 
-fn listing(u: &mut Unstructured<'_>) -> Result<Record> {
+fn listing(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Record> {
     let (first, last) = if u.arbitrary()? {
         (NodeId::from_u64(0), NodeId::from_u64(u64::MAX))
     } else {
-        let (a, b) = (node_id(u)?, node_id(u)?);
+        let (a, b) = (node_id(u, cast)?, node_id(u, cast)?);
         (a.min(b), a.max(b))
     };
     let mut claims = Vec::new();
     for _ in 0..u.int_in_range(0..=8)? {
-        let claim = claim(u)?;
+        let claim = claim(u, cast)?;
         if (first..=last).contains(&claim.subject) {
             claims.push(claim);
         }

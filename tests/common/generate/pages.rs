@@ -1,12 +1,15 @@
-//! Generates pages of the logs that hold shared keys, in the formats of `docs/wire.md`. Their checks are valid. Logs, keys
-//! and versions come from small sets, so that the entries often concern each other.
+//! Generates pages of the logs that hold shared keys, in the formats of `docs/wire.md`, and the sections of folds and
+//! surveys about them. Their checks are valid. Logs, keys and versions come from small sets, so that the entries often
+//! concern each other.
 
 use arbitrary::{Result, Unstructured};
+use bruit::internals::extensions::ExtensionKind;
 use bruit::internals::wire::{Nature, RawSequence, StateHead};
 use bruit::{Class, MergeRule, Node, NodeId, Stamp};
 
-use crate::cast::CAST;
-use crate::record::{Record, Written};
+use super::extensions::section;
+use crate::common::cast::Actor;
+use crate::common::record::{Record, Written};
 
 /// The keys, in the order of the merge rules that they usually have.
 pub const KEYS: [&[u8]; 7] = [b"conflict", b"latest", b"max", b"min", b"counter", b"set", &[b'k'; 64]];
@@ -19,13 +22,14 @@ const RECENT: usize = 12;
 
 /// The writes that a script has seen lately.
 pub struct Pages {
+    pub cast: Vec<Actor>,
     recent: Vec<Stamp>,
     /// Whether ids and versions may be extreme. That often ends all folding, so other scripts go without.
     is_wild: bool,
 }
 
 /// Returns the 12 bytes of the id of a log.
-pub fn id_bytes(log: Stamp) -> Vec<u8> {
+fn id_bytes(log: Stamp) -> Vec<u8> {
     log.to_bytes()[..12].to_vec()
 }
 
@@ -37,8 +41,8 @@ pub fn key_and_rule(u: &mut Unstructured<'_>) -> Result<(&'static [u8], MergeRul
 }
 
 impl Pages {
-    pub const fn new(is_wild: bool) -> Self {
-        Self { recent: Vec::new(), is_wild }
+    pub fn new(cast: &[Actor], is_wild: bool) -> Self {
+        Self { cast: cast.to_vec(), recent: Vec::new(), is_wild }
     }
 
     pub fn note(&mut self, write: Stamp) {
@@ -54,7 +58,7 @@ impl Pages {
         Ok(Stamp { owner, life: first_generation + u.int_in_range(0..=1)?, version: u.int_in_range(1..=6)? })
     }
 
-    pub fn checkpoint(&self, u: &mut Unstructured<'_>) -> Result<Stamp> {
+    fn checkpoint(&self, u: &mut Unstructured<'_>) -> Result<Stamp> {
         self.log(u, CHECKPOINTS)
     }
 
@@ -65,7 +69,7 @@ impl Pages {
             0..=9 => self.log(u, VALUES)?,
             10..=12 => self.log(u, TOTALS)?,
             13 => self.checkpoint(u)?,
-            _ => Stamp { owner: u.choose(&CAST)?.id(), life: u.int_in_range(1..=3)?, version: 1 },
+            _ => Stamp { owner: u.choose(&self.cast)?.id(), life: u.int_in_range(1..=3)?, version: 1 },
         };
         let version = match u.int_in_range(0..=15)? {
             0 => 0,
@@ -74,6 +78,40 @@ impl Pages {
             _ => stamp.version,
         };
         Ok(Stamp { version, ..stamp })
+    }
+
+    /// Returns a section of a fold or of a survey of logs. `request` is the receiver's last request for a fold, and
+    /// `nonce` that of its last survey.
+    pub fn fold_section(&self, u: &mut Unstructured<'_>, mut request: [u8; 32], nonce: [u8; 4]) -> Result<Vec<u8>> {
+        let number = |u: &mut Unstructured<'_>| u.choose(&[0, 1, 2, 5_000, u32::MAX]).map(|n| n.to_le_bytes());
+        let member = if u.arbitrary()? { [0; 8] } else { u.choose(&self.cast)?.id().as_u64().to_le_bytes() };
+        let checkpoint = id_bytes(self.checkpoint(u)?);
+        Ok(match u.int_in_range(0..=7)? {
+            0..=2 => {
+                // The digest stays right if the request keeps its era.
+                let era = if u.ratio(3, 4)? { [request[4], request[5], request[6], request[7]] } else { number(u)? };
+                request[..8].copy_from_slice([number(u)?, era].as_flattened());
+                request[16..].copy_from_slice(&[&number(u)?[..], &number(u)?, &member].concat());
+                section(ExtensionKind::FoldRequest, 1, &[&request])
+            }
+            3 => {
+                let nonce = if u.ratio(3, 4)? { &request[..4] } else { &checkpoint[..4] };
+                section(ExtensionKind::FoldVote, 1, &[nonce, &number(u)?, &member, &[u.int_in_range(0..=1)?]])
+            }
+            4 | 5 => section(ExtensionKind::FoldNotes, 1, &[&checkpoint, &[u.int_in_range(0..=1)?]]),
+            6 => {
+                let (flags, logs) = ([u.int_in_range(0..=1)?, 0, 0, 0], [self.stamp(u)?, self.stamp(u)?]);
+                section(
+                    ExtensionKind::SurveyOfLogs,
+                    2,
+                    &[&number(u)?, &flags, logs.map(Stamp::to_bytes).as_flattened()],
+                )
+            }
+            _ => {
+                let rest = [u.int_in_range(0..=4)?, u.int_in_range(0..=17)?, u.int_in_range(0..=9)?, 0, 0, 0, 0, 0];
+                section(ExtensionKind::LogsSurveyed, 1, &[&nonce, &[0; 32], &rest])
+            }
+        })
     }
 
     /// Returns a page. Mostly it continues what the node holds of its log.
@@ -89,8 +127,8 @@ impl Pages {
         let base = base.min(RawSequence::MAX - 9);
         let mut contents = Vec::new();
         if base == 0 && (VALUES..CHECKPOINTS).contains(&generation) && u.ratio(7, 8)? {
-            let writer = if u.ratio(1, 8)? { CAST[0] } else { *u.choose(&CAST[1..])? };
-            let boot = if writer == CAST[0] { node.me().boot } else { writer.boot };
+            let writer = if u.ratio(1, 8)? { self.cast[0] } else { *u.choose(&self.cast[1..])? };
+            let boot = if writer == self.cast[0] { node.me().boot } else { writer.boot };
             let header = [&writer.id().as_u64().to_le_bytes()[..], &boot.as_u64().to_le_bytes(), &[1, 0, 0, 0]];
             contents.push((b"\0writer".to_vec(), header.concat(), false));
         }

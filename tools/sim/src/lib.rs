@@ -40,6 +40,7 @@
 mod addresses;
 mod build;
 mod disk;
+mod envelope;
 pub mod experiment;
 mod flights;
 pub mod inserted;
@@ -57,6 +58,7 @@ mod world;
 
 pub use addresses::address;
 pub use build::Build;
+pub use envelope::{Envelope, Sender, Writable};
 pub use keys::numbered_keys;
 pub use link::{Latency, Link};
 pub use network::Network;
