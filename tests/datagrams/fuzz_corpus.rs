@@ -1,12 +1,20 @@
 //! Runs the fuzz targets for datagrams on the inputs that are stored in the repository, without a fuzzer.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
-use bruit::seal::{SealDrop, SealDrops};
+use bruit::seal::SealDrop;
 use bruit::wire::Kind;
 use bruit::{Counters, DropReason};
 
-use super::{decode, node};
+use super::decode;
+use super::node::{self, Reached};
+
+/// The results of the corpus `node`. Its scripts are valid for a node with keys too.
+static PLAIN: LazyLock<Vec<Reached>> = LazyLock::new(|| replay("node", 30, |input| node::run(input, false)));
+static PLAIN_WITH_KEYS: LazyLock<Vec<Reached>> = LazyLock::new(|| replay("node", 30, |input| node::run(input, true)));
+/// The results of the corpus `sealed_node`.
+static SEALED: LazyLock<Vec<Reached>> = LazyLock::new(|| replay("sealed_node", 8, |input| node::run(input, true)));
 
 /// Runs a fuzz target on each of its stored inputs, in the order of the file names. Fails if there are fewer than
 /// `least`.
@@ -30,8 +38,7 @@ fn decoder_corpus_passes() {
 
 #[test]
 fn node_corpus_covers_everything() {
-    let reached = replay("node", 30, |input| node::run(input, false).0);
-    let total = |count: &dyn Fn(&Counters) -> u64| reached.iter().map(count).sum::<u64>();
+    let total = |count: &dyn Fn(&Counters) -> u64| PLAIN.iter().map(|input| count(&input.counters)).sum::<u64>();
     for &kind in Kind::ALL {
         assert!(total(&|c| c.received(kind)) > 0, "{} is never received", kind.name());
         assert!(total(&|c| c.sent(kind)) > 0, "{} is never sent", kind.name());
@@ -43,18 +50,16 @@ fn node_corpus_covers_everything() {
 
 #[test]
 fn node_corpora_reach_questions_and_answers() {
-    let plain = replay("node", 30, |input| node::questions::run(input, false));
-    let sealed = replay("sealed_node", 8, |input| node::questions::run(input, true));
-    for reached in [plain, sealed] {
+    for corpus in [&PLAIN, &SEALED] {
+        let reached = Vec::from_iter(corpus.iter().map(|input| input.questions));
         assert!((0..2).all(|what| reached.iter().any(|counts| counts[what] > 0)), "{reached:?}");
     }
 }
 
 #[test]
 fn node_corpus_reaches_fast_suspicion() {
-    let plain = replay("node", 30, |input| node::run_fast(input, false));
-    for reached in [plain, replay("node", 30, |input| node::run_fast(input, true))] {
-        let total = |count: fn(&Counters) -> u64| reached.iter().map(count).sum::<u64>();
+    for corpus in [&PLAIN, &PLAIN_WITH_KEYS] {
+        let total = |count: fn(&Counters) -> u64| corpus.iter().map(|input| count(&input.fast)).sum::<u64>();
         let totals = [
             total(|c| c.fast_pings),
             total(|c| c.fast_pushes),
@@ -67,13 +72,11 @@ fn node_corpus_reaches_fast_suspicion() {
 
 #[test]
 fn sealed_corpus_covers_all_seals() {
-    let run = |input: &[u8]| node::run(input, true);
-    // The scripts for a node without keys are valid for one with keys too.
-    let reached = [replay("sealed_node", 8, run), replay("node", 30, run)].concat();
-    let dropped = |reason| reached.iter().map(|(_, drops): &(Counters, SealDrops)| drops.of(reason)).sum::<u64>();
+    let reached = Vec::from_iter(SEALED.iter().chain(PLAIN_WITH_KEYS.iter()));
+    let dropped = |reason| reached.iter().map(|input| input.seal_drops.of(reason)).sum::<u64>();
     for &reason in SealDrop::ALL {
         assert!(dropped(reason) > 0, "nothing is dropped as {}", reason.name());
     }
-    let opened = |kind| reached.iter().map(|(counters, _)| counters.received(kind)).sum::<u64>();
+    let opened = |kind| reached.iter().map(|input| input.counters.received(kind)).sum::<u64>();
     assert!(Kind::ALL.iter().filter(|kind| opened(**kind) > 0).count() > Kind::ALL.len() / 2);
 }

@@ -5,7 +5,7 @@
 //! does, and whether peers answer the datagrams of the node. [`Stage::check`] checks the invariants after each step.
 
 pub mod folds;
-pub mod questions;
+mod questions;
 mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,22 +41,27 @@ const HEARD_MAX: usize = 8;
 /// The secrets of three keys. A sealed node has the first two of them.
 const SECRETS: [[u8; 32]; 3] = [*b"0123456789abcdef0123456789abcdef", *b"fedcba9876543210fedcba9876543210", [7; 32]];
 
-/// Runs the script in `input`. If `sealed`, the node has keys, most datagrams to it are sealed, and some are forged.
-/// Returns the counters of the node and the number of datagrams that it dropped because of their seals. They show how
-/// much the script has exercised.
-pub fn run(input: &[u8], sealed: bool) -> (Counters, SealDrops) {
-    run_fast(input, sealed);
-    questions::run(input, sealed);
+/// The counts that show how much an input has exercised.
+pub struct Reached {
+    /// The counters of the node, and the numbers of datagrams that it dropped because of their seals.
+    pub counters: Counters,
+    pub seal_drops: SealDrops,
+    /// The counters of a node with fast suspicion.
+    pub fast: Counters,
+    /// The numbers of questions and of answers that have come from other members.
+    pub questions: [u32; 2],
+}
+
+/// Runs `input` as each kind of script. If `sealed`, the node has keys, most datagrams to it are sealed, and some are forged.
+pub fn run(input: &[u8], sealed: bool) -> Reached {
+    let (fast, _) = play(input, sealed, Some(FastSuspicion::default()));
+    let questions = questions::run(input, sealed);
     if !sealed {
         let _ended = voters::script(&mut Unstructured::new(input));
         folds::run(input);
     }
-    play(input, sealed, None)
-}
-
-/// Runs the script on a node with fast suspicion. Returns its counters.
-pub fn run_fast(input: &[u8], sealed: bool) -> Counters {
-    play(input, sealed, Some(FastSuspicion::default())).0
+    let (counters, seal_drops) = play(input, sealed, None);
+    Reached { counters, seal_drops, fast, questions }
 }
 
 fn play(input: &[u8], sealed: bool, fast: Option<FastSuspicion>) -> (Counters, SealDrops) {
