@@ -9,11 +9,9 @@ use crate::bounded::MemberSlot;
 use crate::config::FANOUT_MAX;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
-use crate::members::sweeps::Sweep;
-use crate::members::table::missing::Departure;
 use crate::members::table::{LOCAL_SLOT, Roster};
 use crate::members::updates::queue::Form;
-use crate::types::{DropReason, Instant, NodeId, Phase, Refusal, Rng};
+use crate::types::{DropReason, NodeId, Phase, Refusal, Rng};
 use crate::wire::{Claim, RawLeave, State};
 
 /// The maximum number of gossip intervals during which a leaving node sends its leave message.
@@ -76,7 +74,7 @@ impl Farewell {
     }
 }
 
-/// Connects leaving and absences to the rest of [`Members`].
+/// Connects leaving to the rest of [`Members`].
 impl Members {
     /// Begins to leave the cluster. A node that is not a member stops at once.
     pub(crate) fn on_leave_command(&mut self, cx: &mut Context) -> Result<(), Refusal> {
@@ -164,61 +162,6 @@ impl Members {
             self.announce(cx, slot, Form::Claim, None);
         }
         cx.answer(sender, Message::Ack { nonce: raw.nonce.get() })
-    }
-
-    /// Stops waiting for a member that an operator has removed, also if the table still holds it as dead.
-    pub(crate) fn give_up_absent(&mut self, cx: &Context, id: NodeId) {
-        self.absences.remove(cx.now(), id);
-        self.missing.remove(cx.now(), id);
-    }
-
-    /// Stops waiting for all processes outside the member table, and counting missing members: an operator has removed them.
-    pub(crate) fn give_up_all_absent(&mut self, at: Instant) {
-        self.absences.remove_all(at);
-        self.missing.remove_all(at);
-    }
-
-    /// Updates the missing members after the entry at `slot` has changed.
-    pub(super) fn note_presence(&mut self, cx: &Context, slot: MemberSlot, was_reachable: bool) {
-        let member = self.table.get(slot);
-        let departure = match member.state {
-            State::Left => Departure::left(member.id, member.incarnation),
-            State::Alive | State::Suspect | State::Dead => Departure::missing(member.id, member.incarnation),
-        };
-        match (was_reachable, self.topology().is_reachable(slot)) {
-            (false, true) => self.missing.note_up(departure.id),
-            (true, false) => self.missing.note_down(cx.now(), departure),
-            (false, false) => self.missing.note_still_down(cx.now(), departure),
-            (true, true) => {}
-        }
-    }
-
-    /// Writes off the missing members that a majority has outlived, and notes if this node sees no majority.
-    pub(crate) fn call_roll(&mut self, cx: &mut Context) {
-        let (up, retention) = (self.topology().reachable_count(), cx.params.down_retention);
-        if self.missing.outnumber(up) {
-            self.join.names.rank.note_minority(cx.now());
-        }
-        if let Some((since, _)) =
-            self.missing.open_roll_call(cx.now(), retention, up, |id| self.table.find(id).is_some())
-        {
-            Sweep::RollCall { since, heard: 1, up_before: up }.begin(cx, self);
-        }
-    }
-
-    /// Returns a process that has been absent since `cutoff` or earlier, but for less than `down_retention`.
-    pub(crate) fn absent_before(&self, cx: &Context, cutoff: Instant) -> Option<NodeId> {
-        self.absences.before(cx, &self.table, &self.roster, cutoff)
-    }
-
-    /// See `Absences::oldest`. The members of an unreachable zone count as absent for all of `down_retention`.
-    pub(crate) fn oldest_absence(&self, cx: &Context) -> Option<(Instant, Option<NodeId>)> {
-        let oldest = self.absences.oldest(cx, &self.table, &self.roster);
-        if self.zones.unreachable_len() == 0 {
-            return oldest;
-        }
-        let member = oldest.and_then(|(_, member)| member).or_else(|| self.missing.named().next().map(|it| it.id));
-        Some((cx.now() - cx.params.down_retention, member))
     }
 }
 

@@ -1,8 +1,9 @@
 //! The members of the cluster: who they are, and which of them are up. This is SWIM (Das, Gupta, Motivala, DSN 2002)
 //! with the refinements of Lifeguard (Dadgar, Phillips, Currey, DSN-W 2018) and some of bruit's own.
 //!
-//! [`Members`] holds the mechanisms. Those in `join`, `names`, `admission`, `leave`, `repair`, `paths` and `sealing` own
-//! their data, and read the table as an argument. Beside each are the methods of `Members` that connect it to the others.
+//! [`Members`] holds the mechanisms. Those in `join`, `names`, `admission`, `leave`, `away`, `repair`, `paths` and
+//! `sealing` own their data, and read the table as an argument. Beside each are the methods of `Members` that connect it
+//! to the others.
 //! Probes, suspicion, updates and zones depend on each other, and are mostly methods of `Members`.
 //! Other components can read the members, but not change them.
 //!
@@ -14,8 +15,8 @@
 //! - The *settle time* is the time in which an update reaches all members: [`Members::settle_time`].
 //! - Members are *near* or *far*, depending on their [zones].
 
-pub(crate) mod absences;
 pub(crate) mod admission;
+pub(crate) mod away;
 mod introductions;
 pub(crate) mod join;
 pub(crate) mod leave;
@@ -41,8 +42,10 @@ use crate::bounded::{MemberSlot, SlotSet};
 use crate::config::Params;
 use crate::context::{Context, PhaseAccess};
 use crate::types::{HashKey, Instant, Phase, Span};
-use absences::Absences;
 use admission::{Admission, Refusals};
+use away::absences::Absences;
+use away::former::FormerMembers;
+use away::missing::MissingMembers;
 use join::Joining;
 use join::targets::JoinTargets;
 use leave::Farewell;
@@ -59,8 +62,7 @@ use sealing::unopened::Unopened;
 use suspicion::health::{Health, Pauses};
 use suspicion::records::Suspicions;
 use sweeps::Sweeps;
-use table::missing::MissingMembers;
-use table::{Changes, Fingerprint, ForgottenMembers, Roster, Table};
+use table::{Changes, Fingerprint, Roster, Table};
 use updates::apply::ClusterTiming;
 use updates::eager_push::{FastPush, PendingPush, PushGraph};
 use updates::queue::UpdateQueue;
@@ -79,6 +81,9 @@ const PROFILE_SENDS_MIN: u32 = 3;
 #[derive(Debug)]
 pub(crate) struct Members {
     pub fingerprint: Fingerprint,
+    /// The members that the table has forgotten, and those of a restored snapshot that it lacks.
+    pub former: FormerMembers,
+    /// The processes that are not up, and may hold writes that no member has.
     pub absences: Absences,
     /// The members that are not up, but still count towards the size of the cluster.
     pub missing: MissingMembers,
@@ -119,8 +124,6 @@ pub(crate) struct Members {
     /// The pings that this node sends for other members.
     pub relays: Relays,
     pub suspicions: Suspicions,
-    /// The former members that are no longer in the table.
-    pub forgotten: ForgottenMembers,
     /// The schedule of hellos to members that have just died or left.
     greetings: Greetings,
     pub zones: Zones,
@@ -151,7 +154,7 @@ impl Members {
             health: Health::new(params.health_max),
             gossip: UpdateQueue::new(members, (params.fanout as u32).max(PROFILE_SENDS_MIN)),
             fingerprint: Fingerprint::new(members),
-            forgotten: ForgottenMembers::new(limits.book as usize),
+            former: FormerMembers::new(limits.book),
             absences: Absences::new(limits),
             missing: MissingMembers::new(),
             greetings: Greetings::default(),
@@ -207,7 +210,7 @@ impl Members {
         for (slot, member) in members().filter(|(slot, _)| *slot != LOCAL_SLOT) {
             let is_missing = self.missing.all().any(|departure| departure.id == member.id);
             assert!(!is_missing || !self.topology().is_reachable(slot), "{slot:?} is up and missing");
-            assert_eq!(self.forgotten.get(member.id), None, "a member is either in the table or forgotten");
+            assert_eq!(self.former.get(member.id), None, "a member in the table is no former one");
             assert_eq!(self.roster.is_up(slot), member.state.is_up(), "{slot:?}");
             assert_eq!(self.zones.is_entered(slot), member.state.is_up(), "{slot:?}");
             assert_eq!(self.zones.ring().group(slot), self.zones.group_for(&self.table, slot), "{slot:?}");
@@ -237,7 +240,7 @@ impl Members {
             + Paths::memory_bytes(members, params.max_datagram)
             + UpdateQueue::memory_bytes(members)
             + Fingerprint::memory_bytes(members)
-            + ForgottenMembers::memory_bytes(limits.book as usize)
+            + FormerMembers::memory_bytes(limits.book as usize)
             + JoinTargets::memory_bytes(limits.seeds as usize)
             + Absences::memory_bytes(limits)
             + MissingMembers::MEMORY_BYTES

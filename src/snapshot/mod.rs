@@ -114,7 +114,7 @@ pub(crate) struct RawMember {
     pub incarnation: U64,
     pub boot: U64,
     pub addr: RawAddr,
-    /// The code of its [`Presence`](crate::members::join::recall::Presence).
+    /// The code of its [`Presence`](crate::members::away::former::Presence).
     pub presence: u8,
 }
 

@@ -281,7 +281,6 @@ impl Joining {
             SeedStatus::Full | SeedStatus::Taken => false,
         };
         let addr = target.addr;
-        self.recall.note_answer(sender, addr, cookie);
         self.note_bearer(cx, cookie);
         Some(addr)
     }

@@ -13,10 +13,12 @@ pub(crate) mod walk;
 
 use core::net::SocketAddr;
 
+use crate::bounded::MemberSlot;
 use crate::config::Params;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::events::{Capacity, Event, JoinRefusal, Notice};
 use crate::members::Members;
+use crate::members::away::former::{FormerMembers, Known};
 use crate::members::introductions::refuse_hello;
 use crate::members::names::Names;
 use crate::members::table::{LOCAL_SLOT, to_stranger};
@@ -47,7 +49,7 @@ pub(crate) struct Joining {
     pub cluster_has_state: bool,
     /// The time from which on all members should know that this node is a member.
     pub known_from: Instant,
-    /// The members listed in the restored snapshot that this node has not found again yet.
+    /// The search for the members of the restored snapshot.
     pub recall: Recall,
 }
 
@@ -127,6 +129,25 @@ impl JoinStep {
 
 /// Connects joining and admission to the rest of [`Members`].
 impl Members {
+    /// Recalls the members of a snapshot, whose instances of this node are noted as predecessors already.
+    pub(crate) fn begin_recall(&mut self, cx: &Context, stored: Vec<Known>) {
+        self.join.recall = Recall::restored(&stored, self.join.names.predecessors.clone());
+        self.former = FormerMembers::restored(cx.params.limits.book, cx.me.id, stored);
+    }
+
+    /// Removes the record of a former member that has just got a slot in the table.
+    pub(super) fn note_entered(&mut self, slot: MemberSlot) {
+        let member = self.table.get(slot);
+        if let Some(recalled) = self.former.recalled(member.id) {
+            let is_same_process = recalled.boot == member.boot;
+            self.join.recall.note_member(is_same_process, member.state);
+            if is_same_process && member.state.is_up() {
+                self.absences.forget_recalled();
+            }
+        }
+        self.former.remove(member.id);
+    }
+
     /// Restarts the rounds of hellos to recalled members, because this node begins to join or has become a member.
     pub(crate) fn restart_recall(&mut self, cx: &mut Context) {
         self.join.recall.restart(cx.now(), cx.phase());
@@ -135,7 +156,7 @@ impl Members {
 
     /// See `Joining::greet_recalled`.
     pub(crate) fn greet_recalled(&mut self, cx: &mut Context) {
-        self.join.greet_recalled(cx, &self.table, &mut self.forgotten, self.sweeps.slots_in_step() as usize);
+        self.join.greet_recalled(cx, &self.table, &mut self.former);
     }
 
     /// Resets the progress of joining.
@@ -241,6 +262,7 @@ impl Members {
             cx.counters.late_answers += u64::from(!is_from_searcher);
             return is_from_searcher;
         };
+        self.join.recall.note_answer(&self.former, &sender, addr, &cookie);
         self.greetings.note_answer(addr);
         if is_up {
             self.greetings.end(sender.id, addr);
@@ -320,7 +342,7 @@ impl Members {
     ) -> bool {
         sections.into_iter().any(|section| match section {
             Section::Cookie(raw) => raw.get().is_some_and(|cookie| {
-                let trust = self.join.judge_cookie(cx, &self.table, &self.forgotten, sender, &cookie);
+                let trust = self.join.judge_cookie(cx, &self.table, &self.former, sender, &cookie);
                 if let Trust::OtherCluster(addr) = trust {
                     self.greetings.note_other_cluster(addr);
                     if self.join.targets.is_seed(addr) && self.join.targets.note_other_cluster(addr) {
@@ -343,7 +365,7 @@ impl Members {
         if let Some(slot) = self.table.find_other(id).filter(|slot| self.table.addr(*slot) == addr) {
             self.greetings.greet_successor(cx, &self.table, &self.join.targets, slot);
         }
-        self.join.last_addr(&self.table, &self.forgotten, id) == Some(addr) || self.table.has_addr(addr)
+        self.former.last_addr(&self.table, id) == Some(addr) || self.table.has_addr(addr)
     }
 
     /// Begins to join again, after the member at `by` has refused this node.

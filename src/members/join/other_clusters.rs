@@ -18,9 +18,10 @@ use super::Joining;
 use super::targets::{JoinTarget, TargetKind};
 use crate::context::{Context, Message, Sender};
 use crate::life::belonging::Acquaintance;
-use crate::members::table::{ForgottenMembers, LOCAL_SLOT, Table, to_stranger};
-use crate::types::{BootId, DropReason, NodeId, Phase};
-use crate::wire::{Cookie, Held, SeedStatus, State};
+use crate::members::away::former::FormerMembers;
+use crate::members::table::{LOCAL_SLOT, Table, to_stranger};
+use crate::types::{BootId, DropReason, Phase};
+use crate::wire::{Cookie, Held, SeedStatus};
 
 /// The origin of an answer to a hello, as far as this node can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,17 +40,10 @@ impl Trust {
 
 impl Joining {
     /// Whether this node answers with a cookie if a non-member searches for a lost member at its address.
-    pub(crate) fn answers_search(
-        &self,
-        cx: &Context,
-        table: &Table,
-        forgotten: &ForgottenMembers,
-        sender: &Sender,
-    ) -> bool {
-        let is_lone_founder = || {
-            cx.phase() == Phase::Joined && self.recall.known_count(table, forgotten) == 1 && !self.has_seed_answered()
-        };
-        !self.awaits_seeds(cx, table) && (self.last_addr(table, forgotten, sender.id).is_some() || is_lone_founder())
+    pub(crate) fn answers_search(&self, cx: &Context, table: &Table, former: &FormerMembers, sender: &Sender) -> bool {
+        let has_known_nobody = table.len() == 1 && former.len() == 0 && !self.has_seed_answered();
+        let is_lone_founder = cx.phase() == Phase::Joined && has_known_nobody;
+        !self.awaits_seeds(cx, table) && (former.last_addr(table, sender.id).is_some() || is_lone_founder)
     }
 
     /// Handles a search that gets no cookie. A member sends a hello in return, whose nonce is the cookie that the sender
@@ -97,14 +91,13 @@ impl Joining {
         &self,
         cx: &Context,
         table: &Table,
-        forgotten: &ForgottenMembers,
+        former: &FormerMembers,
         sender: &Sender,
         cookie: &Cookie,
     ) -> Trust {
         let is_this_node = |boot: BootId| boot == cx.me.boot || self.names.predecessors.contains(boot.short());
         let knows_this_node = cookie.held.is_some_and(|held| is_this_node(held.boot));
-        let is_known = forgotten.get(sender.id).is_some_and(|entry| entry.boot == sender.boot)
-            || self.recall.get(sender.id).is_some_and(|known| known.boot == sender.boot);
+        let is_known = former.get(sender.id).is_some_and(|known| known.boot == sender.boot);
         if knows_this_node || is_known {
             return Trust::ThisCluster;
         }
@@ -120,9 +113,7 @@ impl Joining {
                 Trust::granted_if(cookie.held.is_some_and(|held| held.addr == Some(table.addr(LOCAL_SLOT))))
             }
             TargetKind::Namesake => Trust::granted_if(sender.id == cx.me.id),
-            TargetKind::Lost | TargetKind::Recalled => {
-                self.judge_founder(table, forgotten, sender, target.addr, cookie)
-            }
+            TargetKind::Lost | TargetKind::Recalled => self.judge_founder(table, former, sender, target.addr, cookie),
         }
     }
 
@@ -140,7 +131,7 @@ impl Joining {
     fn judge_founder(
         &self,
         table: &Table,
-        forgotten: &ForgottenMembers,
+        former: &FormerMembers,
         sender: &Sender,
         addr: SocketAddr,
         cookie: &Cookie,
@@ -149,7 +140,7 @@ impl Joining {
         if cookie.status == SeedStatus::Joining {
             Trust::Unknown
         } else if cookie.members <= 1
-            && self.last_addr(table, forgotten, sender.id) == Some(addr)
+            && former.last_addr(table, sender.id) == Some(addr)
             && !cookie.held.is_some_and(is_namesake)
         {
             Trust::ThisCluster
@@ -163,11 +154,11 @@ impl Joining {
         &self,
         cx: &Context,
         table: &Table,
-        forgotten: &ForgottenMembers,
+        former: &FormerMembers,
         sender: &Sender,
         held: Option<Held>,
     ) -> Acquaintance {
-        let known = self.last_known(table, forgotten, sender.id);
+        let known = former.held(table, sender.id);
         let is_this_node = |held: Held| held.boot == cx.me.boot || self.recall.had_instance(held.boot);
         if known.is_some_and(|known| known.boot == sender.boot) || held.is_some_and(is_this_node) {
             Acquaintance::Process
@@ -179,30 +170,7 @@ impl Joining {
     }
 
     /// Whether the sender is neither a seed, nor has the name of a current or former member.
-    pub(crate) fn is_unrelated(&self, table: &Table, forgotten: &ForgottenMembers, sender: &Sender) -> bool {
-        !self.targets.is_seed(sender.addr) && self.last_addr(table, forgotten, sender.id).is_none()
-    }
-
-    /// Returns the last address of a member, even if it is forgotten.
-    pub(super) fn last_addr(&self, table: &Table, forgotten: &ForgottenMembers, id: NodeId) -> Option<SocketAddr> {
-        let held = table.find(id).map(|slot| table.addr(slot));
-        held.or_else(|| forgotten.get(id).map(|entry| entry.addr))
-            .or_else(|| self.recall.get(id).map(|known| known.addr))
-    }
-
-    /// Returns the last known state of the member with this id, even if the member was already forgotten. Returns
-    /// `None` for this node itself.
-    pub(crate) fn last_known(&self, table: &Table, forgotten: &ForgottenMembers, id: NodeId) -> Option<Held> {
-        if let Some(slot) = table.find_other(id) {
-            let member = table.get(slot);
-            let (incarnation, boot, state) = (member.incarnation, member.boot, member.state);
-            return Some(Held { incarnation, boot, state, addr: Some(table.addr(slot)) });
-        }
-        if let Some(known) = self.recall.get(id) {
-            let (incarnation, boot) = (known.incarnation, known.boot);
-            return Some(Held { incarnation, boot, state: State::Dead, addr: Some(known.addr) });
-        }
-        let entry = forgotten.get(id)?;
-        Some(Held { incarnation: entry.floor, boot: entry.boot, state: State::Dead, addr: None })
+    pub(crate) fn is_unrelated(&self, table: &Table, former: &FormerMembers, sender: &Sender) -> bool {
+        !self.targets.is_seed(sender.addr) && former.last_addr(table, sender.id).is_none()
     }
 }

@@ -199,13 +199,14 @@ impl Members {
     pub(crate) fn copy_death(&mut self, cx: &mut Context, profile: &Profile<'_>, source: UpdateSource) {
         let (claim, age) = (profile.claim, Span::millis(profile.claim.accuser.into()));
         let is_requested = cx.phase() == Phase::Joining && matches!(source, UpdateSource::TableCopy { .. });
-        let is_known = self.table.find(claim.subject).is_some() || self.forgotten.get(claim.subject).is_some();
+        let is_known = self.table.find(claim.subject).is_some() || self.former.forgotten(claim.subject).is_some();
         let is_recent = age < cx.params.down_retention && claim.accuser < u32::MAX;
         let is_valid = is_recent && claim.incarnation.plausible_after(known_before(cx));
         if !is_requested || is_known || !is_valid || !accept_profile(cx, profile) {
             return;
         }
         let Ok(slot) = self.table.insert(profile) else { return };
+        self.note_entered(slot);
         self.list_down(cx, slot, cx.now() - age);
         self.note_changed(slot);
         self.emit_about(cx, slot, Event::Failed);

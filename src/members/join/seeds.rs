@@ -8,16 +8,14 @@
 use core::net::SocketAddr;
 
 use super::hellos::{DOUBLINGS_MAX, EAGER_ROUNDS};
-use super::recall::{Recall, Round};
+use super::recall::Round;
 use super::targets::{BACKOFF_MAX, JoinTarget, LeadsBack, TargetKind};
 use super::{JoinStep, Joining};
 use crate::context::{Context, Timer};
-use crate::members::table::{ForgottenMembers, LOCAL_SLOT, Table};
-use crate::types::{Phase, Refusal, Span};
+use crate::members::away::former::FormerMembers;
+use crate::members::table::{LOCAL_SLOT, Table};
+use crate::types::{Phase, Refusal};
 use crate::wire::SeedStatus;
-
-/// The pause between two steps of a pass over the recalled members.
-const STEP_PAUSE: Span = Span::micros(100);
 
 impl Joining {
     /// Adds seeds, and sends them hellos unless this node is idle.
@@ -167,26 +165,15 @@ impl Joining {
 
     /// Forgets the members and the earlier instances in the snapshot, if the seeds have led to another cluster. Must be
     /// called when this node becomes a member, before it introduces itself.
-    pub(crate) fn forget_cluster_if_moved(&mut self, table: &Table) {
+    pub(crate) fn forget_cluster_if_moved(&mut self, table: &Table, former: &mut FormerMembers) {
         if self.recall.is_in_doubt() && self.has_seed_answered() && !self.is_recalled_seed_silent(table) {
             self.recall.abandon(&mut self.names.predecessors);
+            former.remove_recalled();
         }
     }
 
-    /// Prepares for the members of a snapshot, whose instances of this node are noted as predecessors already.
-    pub(crate) fn begin_recall(&mut self, cx: &Context) {
-        self.recall = Recall::restored(&cx.params.limits, self.names.predecessors.clone());
-    }
-
-    /// Sends hellos to the next members of the restored snapshot that are not in the table, once the seeds have had
-    /// their time. A call checks `step` members.
-    pub(super) fn greet_recalled(
-        &mut self,
-        cx: &mut Context,
-        table: &Table,
-        forgotten: &mut ForgottenMembers,
-        step: usize,
-    ) {
+    /// Sends hellos to the next recalled members, once the seeds have had their time.
+    pub(super) fn greet_recalled(&mut self, cx: &mut Context, table: &Table, former: &mut FormerMembers) {
         if !self.recall.is_restored() {
             return;
         }
@@ -195,9 +182,7 @@ impl Joining {
         }
         let room =
             self.targets.capacity() - self.targets.iter().filter(|target| target.kind == TargetKind::Seed).count();
-        let Some(Round { addrs, wait }) = self.recall.next_round(cx, table, forgotten, room, step) else {
-            return cx.arm(Timer::Recall, cx.now() + STEP_PAUSE);
-        };
+        let Round { addrs, wait } = self.recall.next_round(cx, former, room);
         self.targets.retain(|target| target.kind != TargetKind::Recalled || addrs.contains(&target.addr));
         let Some(wait) = wait else { return };
         for addr in addrs {

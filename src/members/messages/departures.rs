@@ -12,7 +12,7 @@ use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, TryFromBytes, Unali
 use crate::bounded::MemberSlot;
 use crate::context::{Context, QueuedExtension, SendMode, Sender};
 use crate::members::Members;
-use crate::members::table::missing::Departure;
+use crate::members::away::missing::Departure;
 use crate::types::{Incarnation, NodeId};
 use crate::wire::{Body, Writer, head_and_records};
 

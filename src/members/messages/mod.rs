@@ -278,7 +278,7 @@ impl Members {
             uptime_ms: cx.uptime().as_millis(),
             is_ready: cx.life.ready_status() == crate::wire::ReadyStatus::Ready,
             status,
-            held: self.join.last_known(&self.table, &self.forgotten, asker).or_else(of_log),
+            held: self.former.held(&self.table, asker).or_else(of_log),
             members: if is_refusal { NOT_ADMITTED } else { self.roster.up_count() },
             end: MEMBER_LIST_END,
             observed: outgoing.to,

@@ -3,20 +3,14 @@
 pub(crate) mod anti_entropy;
 pub(crate) mod reconnect;
 
-use core::net::SocketAddr;
-
 use crate::bounded::MemberSlot;
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Sender, Timer};
 use crate::members::Members;
-use crate::members::join::targets::TargetKind;
 use crate::members::updates::apply::UpdateSource;
 use crate::types::{Instant, Phase, Span};
 use crate::wire::{Claim, Listing, RawSums, State};
 use anti_entropy::{Witness, answer_sums, listing_room};
-use reconnect::{Lost, Reconnect};
 
-/// A seed gets greetings if it has not answered for this many revive intervals. One that answers gets a hello at least that often.
-const SILENT_AFTER: u32 = 10;
 /// The number of changes that settle in one call, and the pause before the next ones.
 const SETTLED_AT_ONCE: usize = 256;
 const PAUSE: Span = Span::micros(100);
@@ -94,70 +88,6 @@ impl Members {
                 cx.push(self.table.outgoing(slot, Message::Sums));
             }
         }
-    }
-
-    /// Sends the due hellos to members that have gone.
-    pub(crate) fn on_greet_timer(&mut self, cx: &mut Context) {
-        for addr in self.greetings.addrs() {
-            if self.greetings.take_turn(cx, addr, self.join.targets.is_seed(addr), self.roster.up_count()) {
-                self.join.allow_more_hellos();
-                self.join.send_hello_to_lost(cx, addr);
-            }
-        }
-    }
-
-    /// Sends hellos at the shortest interval to all seeds and to the members that have just gone, until a member that
-    /// is up has answered at each address, or for a few rounds.
-    pub(crate) fn greet_all(&mut self, cx: &mut Context) {
-        self.join.want_seeds_and(cx, &self.greetings.promising());
-    }
-
-    /// Tries to reach one missing node: a dead member, a forgotten member or a seed. Only a member does so: the hello
-    /// of a joining node would ask whoever has the address now to found a cluster with it.
-    pub(crate) fn on_reconnect_timer(&mut self, cx: &mut Context) {
-        if cx.phase() != Phase::Joined {
-            return;
-        }
-        self.join.allow_more_hellos();
-        let tried = self.reconnect.next_order().into_iter().any(|lost| self.try_to_reach(cx, lost));
-        let has_room = self.table.missing_capacity(0).is_none() || self.roster.down_len() > 0;
-        cx.counters.revivals_tried += u64::from(tried);
-        let pause = Reconnect::pause(&mut cx.rng, cx.params.revive_interval, tried && has_room);
-        cx.arm(Timer::Reconnect, cx.now() + pause);
-    }
-
-    /// Tries to reach the next missing node of one kind. Returns whether there was one.
-    fn try_to_reach(&mut self, cx: &mut Context, lost: Lost) -> bool {
-        match lost {
-            Lost::Dead => {
-                let Some(slot) = self.roster.next_dead() else { return false };
-                self.probe(cx, slot);
-                self.send_hello_once(cx, self.table.addr(slot));
-                true
-            }
-            Lost::Forgotten => self.forgotten.next().is_some_and(|entry| self.send_hello_once(cx, entry.addr)),
-            Lost::Seed => {
-                let Some(addr) = self.join.targets.next_missing_seed(cx.now(), &self.table, &self.roster) else {
-                    return false;
-                };
-                if !self.greetings.was_greeted(cx, addr) {
-                    self.join.send_hello(cx, addr);
-                }
-                let patience = cx.params.revive_interval * SILENT_AFTER;
-                if self.join.targets.iter().any(|seed| seed.addr == addr && seed.is_unanswered(cx.now(), patience)) {
-                    self.greetings.greet_seed(cx, addr);
-                }
-                true
-            }
-        }
-    }
-
-    /// Sends one hello to a dead or forgotten member, in place of the join targets of earlier calls. Skips an address
-    /// that has just had a hello. Returns `false` if there is no room for another join target.
-    fn send_hello_once(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
-        let greeted = self.greetings.addrs();
-        self.join.targets.retain(|target| target.kind != TargetKind::Lost || greeted.contains(&target.addr));
-        self.greetings.was_greeted(cx, addr) || self.join.send_hello_to_lost(cx, addr)
     }
 }
 

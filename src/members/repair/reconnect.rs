@@ -14,16 +14,19 @@ use arrayvec::ArrayVec;
 
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
-use crate::members::join::targets::JoinTargets;
+use crate::members::Members;
+use crate::members::join::targets::{JoinTargets, TargetKind};
 use crate::members::table::Table;
 use crate::types::{Instant, NodeId, Phase, Rng, Span};
 
 /// The reconnection interval is multiplied by this while no node is missing, or the member table is full.
 const IDLE_FACTOR: u32 = 8;
+/// A seed gets greetings if it has not answered for this many revive intervals. One that answers gets a hello at least that often.
+const SILENT_AFTER: u32 = 10;
 
 /// The kinds of missing nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lost {
+enum Lost {
     /// A dead member, but none that has left. It gets a ping with the claim that it is dead, so that it can refute. If
     /// it has restarted, it ignores the ping, which is for its former instance. So it gets a hello too.
     Dead,
@@ -42,7 +45,7 @@ pub(crate) struct Reconnect {
 
 impl Reconnect {
     /// Begins an attempt. Returns the kinds of nodes in the order in which it looks for one to reach.
-    pub(super) fn next_order(&mut self) -> [Lost; 3] {
+    fn next_order(&mut self) -> [Lost; 3] {
         self.attempts = self.attempts.wrapping_add(1);
         let mut order = [Lost::Dead, Lost::Forgotten, Lost::Seed];
         order.rotate_left(self.attempts as usize % 3);
@@ -51,7 +54,7 @@ impl Reconnect {
 
     /// Returns the time until the next attempt. It is long unless a node is missing for which the table has room
     /// (`is_useful`). When a member goes down, the timer is moved forward.
-    pub(super) fn pause(rng: &mut Rng, interval: Span, is_useful: bool) -> Span {
+    fn pause(rng: &mut Rng, interval: Span, is_useful: bool) -> Span {
         let jitter = interval.permille(u64::from(rng.below(100)));
         if is_useful { interval + jitter } else { interval * IDLE_FACTOR + jitter }
     }
@@ -129,7 +132,7 @@ impl Greetings {
     }
 
     /// Begins to send hellos to a silent seed that this node has not seen go, if the list has room.
-    pub(super) fn greet_seed(&mut self, cx: &mut Context, addr: SocketAddr) {
+    fn greet_seed(&mut self, cx: &mut Context, addr: SocketAddr) {
         let now = cx.now();
         let greeting =
             Greeting { id: NO_MEMBER, addr, since: Some(now), due: now, sent_at: Some(now), is_shared: true };
@@ -157,12 +160,12 @@ impl Greetings {
     }
 
     /// Returns the addresses, the oldest first.
-    pub(super) fn addrs(&self) -> ArrayVec<SocketAddr, GREETINGS_MAX> {
+    fn addrs(&self) -> ArrayVec<SocketAddr, GREETINGS_MAX> {
         self.0.iter().map(|greeting| greeting.addr).collect()
     }
 
     /// Returns the addresses at which no other cluster has answered, the oldest first.
-    pub(super) fn promising(&self) -> ArrayVec<SocketAddr, GREETINGS_MAX> {
+    fn promising(&self) -> ArrayVec<SocketAddr, GREETINGS_MAX> {
         self.0.iter().filter(|greeting| greeting.since.is_some()).map(|greeting| greeting.addr).collect()
     }
 
@@ -171,14 +174,14 @@ impl Greetings {
     }
 
     /// Whether an address got a hello within the last `revive_interval`, so that it needs no other hello.
-    pub(super) fn was_greeted(&self, cx: &Context, addr: SocketAddr) -> bool {
+    fn was_greeted(&self, cx: &Context, addr: SocketAddr) -> bool {
         let is_recent = |at: Instant| cx.now().since(at) <= cx.params.revive_interval;
         self.0.iter().any(|greeting| greeting.addr == addr && greeting.sent_at.is_some_and(is_recent))
     }
 
     /// Returns whether an address gets a hello now, and plans its next turn. `up` members share the hellos. At the
     /// longest backoff, only seeds and the latest address stay in the list.
-    pub(super) fn take_turn(&mut self, cx: &mut Context, addr: SocketAddr, is_seed: bool, up: u32) -> bool {
+    fn take_turn(&mut self, cx: &mut Context, addr: SocketAddr, is_seed: bool, up: u32) -> bool {
         let Some(nth) = self.0.iter().position(|greeting| greeting.addr == addr) else { return false };
         let (now, longest, is_latest) = (cx.now(), cx.params.revive_interval, nth + 1 == self.0.len());
         let greeting = &mut self.0[nth];
@@ -204,10 +207,75 @@ impl Greetings {
     }
 }
 
+impl Members {
+    /// Sends the due hellos to members that have gone.
+    pub(crate) fn on_greet_timer(&mut self, cx: &mut Context) {
+        for addr in self.greetings.addrs() {
+            if self.greetings.take_turn(cx, addr, self.join.targets.is_seed(addr), self.roster.up_count()) {
+                self.join.allow_more_hellos();
+                self.join.send_hello_to_lost(cx, addr);
+            }
+        }
+    }
+
+    /// Sends hellos at the shortest interval to all seeds and to the members that have just gone, until a member that
+    /// is up has answered at each address, or for a few rounds.
+    pub(crate) fn greet_all(&mut self, cx: &mut Context) {
+        self.join.want_seeds_and(cx, &self.greetings.promising());
+    }
+
+    /// Tries to reach one missing node: a dead member, a forgotten member or a seed. Only a member does so: the hello
+    /// of a joining node would ask whoever has the address now to found a cluster with it.
+    pub(crate) fn on_reconnect_timer(&mut self, cx: &mut Context) {
+        if cx.phase() != Phase::Joined {
+            return;
+        }
+        self.join.allow_more_hellos();
+        let tried = self.reconnect.next_order().into_iter().any(|lost| self.try_to_reach(cx, lost));
+        let has_room = self.table.missing_capacity(0).is_none() || self.roster.down_len() > 0;
+        cx.counters.revivals_tried += u64::from(tried);
+        let pause = Reconnect::pause(&mut cx.rng, cx.params.revive_interval, tried && has_room);
+        cx.arm(Timer::Reconnect, cx.now() + pause);
+    }
+
+    /// Tries to reach the next missing node of one kind. Returns whether there was one.
+    fn try_to_reach(&mut self, cx: &mut Context, lost: Lost) -> bool {
+        match lost {
+            Lost::Dead => {
+                let Some(slot) = self.roster.next_dead() else { return false };
+                self.probe(cx, slot);
+                self.send_hello_once(cx, self.table.addr(slot));
+                true
+            }
+            Lost::Forgotten => self.former.next_forgotten().is_some_and(|known| self.send_hello_once(cx, known.addr)),
+            Lost::Seed => {
+                let Some(addr) = self.join.targets.next_missing_seed(cx.now(), &self.table, &self.roster) else {
+                    return false;
+                };
+                if !self.greetings.was_greeted(cx, addr) {
+                    self.join.send_hello(cx, addr);
+                }
+                let patience = cx.params.revive_interval * SILENT_AFTER;
+                if self.join.targets.iter().any(|seed| seed.addr == addr && seed.is_unanswered(cx.now(), patience)) {
+                    self.greetings.greet_seed(cx, addr);
+                }
+                true
+            }
+        }
+    }
+
+    /// Sends one hello to a dead or forgotten member, in place of the join targets of earlier calls. Skips an address
+    /// that has just had a hello. Returns `false` if there is no room for another join target.
+    fn send_hello_once(&mut self, cx: &mut Context, addr: SocketAddr) -> bool {
+        let greeted = self.greetings.addrs();
+        self.join.targets.retain(|target| target.kind != TargetKind::Lost || greeted.contains(&target.addr));
+        self.greetings.was_greeted(cx, addr) || self.join.send_hello_to_lost(cx, addr)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::members::join::targets::TargetKind;
     use crate::members::tests::{Fixture, addr, at};
 
     #[test]

@@ -269,12 +269,8 @@ impl Members {
 
     /// Handles the answer to a challenge with another key. If this node adopts the key, it contacts the sender again.
     fn on_other_key_accepted(&mut self, cx: &mut Context, sender: &Sender, key: KeyId, cookie: &Cookie) {
-        let answer = KeyAnswer {
-            sender,
-            key,
-            cookie,
-            is_unrelated: self.join.is_unrelated(&self.table, &self.forgotten, sender),
-        };
+        let answer =
+            KeyAnswer { sender, key, cookie, is_unrelated: self.join.is_unrelated(&self.table, &self.former, sender) };
         let topology = Topology { table: &self.table, roster: &self.roster, zones: &self.zones };
         let Some(sealer) = &mut self.sealer else { return };
         if sealer.adopt_key(cx, topology, &answer) {
@@ -308,7 +304,7 @@ impl Members {
             && !self.sealer.as_ref().is_some_and(|sealer| sealer.choice().is_retired(key))
         {
             let topology = Topology { table: &self.table, roster: &self.roster, zones: &self.zones };
-            self.unopened.look_for_lockout(cx, topology, &self.forgotten, from, header, key);
+            self.unopened.look_for_lockout(cx, topology, &self.former, from, header, key);
         }
         let is_member = |slot: MemberSlot| self.table.get(slot).boot.tag() == header.boot_tag;
         let is_reported = match cx.phase() {

@@ -11,7 +11,7 @@ use core::net::SocketAddr;
 use crate::bounded::MemberSlot;
 use crate::context::Context;
 use crate::events::Notice;
-use crate::members::table::ForgottenMembers;
+use crate::members::away::former::FormerMembers;
 use crate::members::zones::Topology;
 use crate::seal::{KeyId, Sealing};
 use crate::types::{Instant, Phase, Span};
@@ -82,7 +82,7 @@ impl Unopened {
         &mut self,
         cx: &mut Context,
         topology: Topology<'_>,
-        forgotten: &ForgottenMembers,
+        former: &FormerMembers,
         from: SocketAddr,
         header: &Header,
         key: KeyId,
@@ -95,7 +95,7 @@ impl Unopened {
         let known = match table.find(header.sender) {
             Some(slot) => is_lost(topology, slot).then(|| (table.get(slot).boot, table.addr(slot))),
             None if self.has_forgotten_half(topology) => {
-                forgotten.get(header.sender).map(|gone| (gone.boot, gone.addr))
+                former.forgotten(header.sender).map(|gone| (gone.boot, gone.addr))
             }
             None => None,
         };
@@ -170,7 +170,7 @@ mod tests {
                 state: 0,
             };
             let topology = Topology { table: &fx.table, roster: &fx.roster, zones: &fx.zones };
-            unopened.look_for_lockout(&mut fx.cx, topology, &ForgottenMembers::new(1), addr(n), &header, key);
+            unopened.look_for_lockout(&mut fx.cx, topology, &FormerMembers::new(1), addr(n), &header, key);
             assert_eq!(unopened.lockout(&fx.cx, fx.topology()).is_some(), is_locked_out, "{why}");
         }
     }

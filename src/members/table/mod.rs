@@ -6,7 +6,6 @@
 mod changes;
 mod fingerprint;
 mod member;
-pub(crate) mod missing;
 pub(super) mod ring;
 mod room;
 mod roster;
@@ -17,7 +16,6 @@ pub(crate) use changes::{Changes, MembershipChange};
 pub(crate) use fingerprint::Fingerprint;
 pub(crate) use member::{Introduction, Member, Rtt};
 pub(crate) use ring::{Direction, Group, Groups, MemberRing, SITES};
-pub(crate) use room::{ForgottenMember, ForgottenMembers};
 pub(crate) use roster::Roster;
 pub use tags::{TagKey, Tags, TagsError};
 pub(crate) use tags::{encode_tags, raw_tags};

@@ -8,7 +8,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Message, Outgoing, Receiver, Timer};
 use crate::events::{Capacity, Event, MemberRef};
 use crate::members::Members;
-use crate::members::table::missing::Departure;
+use crate::members::away::missing::Departure;
 use crate::members::table::{LOCAL_SLOT, MembershipChange, Table};
 use crate::members::zones::reach::Route;
 use crate::types::{Incarnation, Instant, NodeId, Phase, Span};
@@ -173,7 +173,7 @@ impl Members {
             // `answer_listing` requests the missing profiles of a listing, and pages contain the profiles.
             UpdateSource::TableCopy { .. } => None,
         };
-        let floor = self.forgotten.get(claim.subject).map(|entry| entry.floor);
+        let floor = self.former.floor(claim.subject);
         let is_new = floor.is_none_or(|floor| claim.incarnation > floor);
         if sender.is_some() && claim.state.is_up() && is_new && cx.phase() == Phase::Joined {
             self.exchange.want_unknown(claim.subject);
@@ -272,7 +272,7 @@ impl Members {
     pub(crate) fn is_plausible_generation(&self, cx: &Context, id: NodeId, generation: u32) -> bool {
         let known = match self.table.find(id) {
             Some(slot) => self.table.get(slot).incarnation,
-            None => self.forgotten.get(id).map_or(known_before(cx), |entry| entry.floor.max(known_before(cx))),
+            None => self.former.floor(id).unwrap_or_default().max(known_before(cx)),
         };
         Incarnation::new(generation, 0).plausible_after(known)
     }
@@ -344,7 +344,7 @@ impl Members {
             cx.note_implausible_claim();
             return;
         }
-        let floor = self.forgotten.get(claim.subject).map(|entry| entry.floor);
+        let floor = self.former.floor(claim.subject);
         if let Some(floor) = floor.filter(|floor| claim.incarnation <= *floor && !direct) {
             cx.counters.claims_below_floor += 1;
             send_death_notice(cx, profile, floor);
@@ -369,7 +369,7 @@ impl Members {
         };
         self.table.get_mut(slot).newcomer = is_newcomer;
         cx.counters.claims_news += 1;
-        self.forgotten.forget(claim.subject);
+        self.note_entered(slot);
         self.note_changed(slot);
         self.complete_entry(cx, slot, profile);
         self.announce_received(
@@ -386,11 +386,6 @@ impl Members {
     fn complete_entry(&mut self, cx: &mut Context, slot: MemberSlot, profile: &Profile<'_>) {
         let now = cx.now();
         let state = profile.claim.state;
-        let recalled = self.join.recall.get(profile.claim.subject);
-        if state.is_up() && recalled.is_some_and(|known| known.boot == profile.boot) {
-            self.absences.forget_recalled();
-        }
-        self.join.recall.note_member(profile.claim.subject, profile.boot);
         if state.is_up() {
             self.table.get_mut(slot).state = State::Alive;
             self.list_up(cx, slot);

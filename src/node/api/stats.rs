@@ -103,7 +103,7 @@ impl Node {
             ("outbox", self.cx.outbox.len() as u32, limits.outbox),
             ("events", self.cx.events.len() as u32, limits.events),
             ("seeds", self.members.join.targets.named_seeds(), limits.seeds),
-            ("book", self.members.forgotten.len(), limits.book),
+            ("book", self.members.former.forgotten_len(), limits.book),
             ("origins", self.rumors.origins.len().min(limits.origins), limits.origins),
             ("rumors", self.rumors.store.len(), limits.rumors),
             ("rumor_bytes", self.rumors.store.bytes_used(), limits.rumor_bytes),

@@ -82,7 +82,7 @@ impl Node {
         let is_stranger = sender.slot.is_none() && sender.id != self.cx.me.id;
         if is_stranger
             && hello.is_search()
-            && !self.members.join.answers_search(&self.cx, &self.members.table, &self.members.forgotten, &sender)
+            && !self.members.join.answers_search(&self.cx, &self.members.table, &self.members.former, &sender)
         {
             return self.members.join.question_searcher(&mut self.cx, &self.members.table, &sender);
         }
@@ -161,7 +161,7 @@ impl Node {
         }
         // The later steps judge the seeds by the members of the snapshot, and send hellos to these. So a node that has
         // been moved to another cluster forgets them first.
-        self.members.join.forget_cluster_if_moved(&self.members.table);
+        self.members.join.forget_cluster_if_moved(&self.members.table, &mut self.members.former);
 
         // From here on, the components read the phase to decide what they send and which timers they start.
         self.members.set_phase(&mut self.cx, Phase::Joined);

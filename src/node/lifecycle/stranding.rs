@@ -1,7 +1,7 @@
 //! Decides whether this node is *stranded*: it sees half of its cluster or less, so the rest may be running without it.
 //!
 //! There is one rule. With declared voters it counts them (`src/fences/electorate.rs`), and otherwise all members that are
-//! up or missing (`src/members/table/missing.rs`).
+//! up or missing (`src/members/away/missing.rs`).
 
 use crate::bounded::MemberSlot;
 use crate::events::{Notice, Stranded};

@@ -6,9 +6,9 @@ use zerocopy::little_endian::U32;
 use zerocopy::{FromBytes, IntoBytes};
 
 use crate::fences::Fences;
-use crate::members::join::recall::{Known, Presence};
+use crate::members::away::former::{Known, Presence};
+use crate::members::away::missing::{Departure, NAMED_MAX};
 use crate::members::messages::departures::RawDeparture;
-use crate::members::table::missing::{Departure, NAMED_MAX};
 use crate::node::Node;
 use crate::snapshot as format;
 use crate::snapshot::{Kind, RECORD_HEAD, RawMember, Record, RestoreError, put_with};

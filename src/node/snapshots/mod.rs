@@ -1,6 +1,6 @@
 //! Snapshots: the data with which a node survives a restart. This file schedules them, and records their results.
 //!
-//! `src/snapshot` defines the records. `src/state/disk` copies the replicated state, and `src/members/join/recall.rs`
+//! `src/snapshot` defines the records. `src/state/disk` copies the replicated state, and `src/members/away/former.rs`
 //! the members. If the driver can append, a change is stored as an *addition* to the last snapshot.
 //!
 //! To store something more of a component, write its record in `write_own_records`, read it in `restore.rs`, and add a

@@ -12,7 +12,7 @@ use super::majority::{absence_of, member_of};
 use crate::context::{Message, Sender};
 use crate::events::{Event, JoinRefusal};
 use crate::life::belonging::{Acquaintance, Found, KeyMatch};
-use crate::members::join::recall::Presence;
+use crate::members::away::former::{Known, Presence};
 use crate::members::table::encode_tags;
 use crate::members::{LOCAL_SLOT, Tags, TagsError};
 use crate::node::Node;
@@ -105,7 +105,8 @@ impl Node {
         self.restore_tags(&frame)?;
         self.restore_own(&frame.own);
         self.restore_majority(snapshot)?;
-        self.members.join.begin_recall(&self.cx);
+        let stored = self.stored_members(snapshot)?;
+        self.members.begin_recall(&self.cx, stored);
         // Apply the pages as a joining node would. The counters are restored afterwards, since nothing was received.
         let counters = self.cx.counters.clone();
         self.members.set_phase(&mut self.cx, Phase::Joining);
@@ -118,7 +119,6 @@ impl Node {
         self.states.end_restore(&mut self.cx);
         self.members.set_phase(&mut self.cx, Phase::Idle);
         self.cx.counters = counters;
-        self.members.join.recall.sort(&self.members.table);
         if let Some(snapshots) = &mut self.snapshots {
             let has_keys = self.states.store.has_durable_entries();
             snapshots.origin = has_keys.then(|| Origin::new(frame.key_fingerprints, frame.own.key));
@@ -178,14 +178,28 @@ impl Node {
         }
     }
 
-    /// Applies the members and the replicated state, as they were when the snapshot was written.
+    /// Returns the other members in a snapshot, as many as the limits permit. A subset is enough, since any member leads to
+    /// the others.
+    fn stored_members(&self, snapshot: &[u8]) -> Result<Vec<Known>, RestoreError> {
+        let limits = &self.cx.params.limits;
+        let mut stored = Vec::new();
+        format::read(snapshot, |record| {
+            if record.kind == Kind::Member && stored.len() < (limits.members + limits.book) as usize {
+                stored.push(member_of(&record)?);
+            }
+            Ok(())
+        })?;
+        stored.retain(|known| known.id != self.cx.me.id);
+        Ok(stored)
+    }
+
+    /// Applies the absences and the replicated state, as they were when the snapshot was written.
     fn restore_records(&mut self, frame: &Frame<'_>, wall_ms: u64, snapshot: &[u8]) -> Result<(), RestoreError> {
         format::read(snapshot, |record| {
             match record.kind {
                 Kind::Member => {
                     let known = member_of(&record)?;
                     if known.id != self.cx.me.id {
-                        self.members.join.recall.add(known);
                         if known.presence == Presence::Up {
                             self.states.estimates.add_witness(known.id, known.boot);
                         }
@@ -360,7 +374,7 @@ impl Node {
 
     fn found_at(&self, sender: &Sender, held: Option<Held>, has_import: bool) -> Found {
         let members = &self.members;
-        let acquaintance = members.join.acquaintance(&self.cx, &members.table, &members.forgotten, sender, held);
+        let acquaintance = members.join.acquaintance(&self.cx, &members.table, &members.former, sender, held);
         Found { acquaintance, has_import }
     }
 

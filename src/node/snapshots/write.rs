@@ -6,7 +6,7 @@ use zerocopy::IntoBytes;
 use super::{ADDED_MIN, Base, Facts, Snapshots, Stage};
 use crate::config::{Limits, PROFILE_BYTES_MAX};
 use crate::members::LOCAL_SLOT;
-use crate::members::join::recall::KnownCursor;
+use crate::members::away::former::KnownCursor;
 use crate::node::Node;
 use crate::rumors::stored::{self, StoreCursor};
 use crate::seal::KeyId;
@@ -168,7 +168,7 @@ impl Node {
             debug_assert!(snapshots.records.len() <= records_len_max(&self.cx.params.limits), "nothing is allocated");
         };
         let store = &self.states.store;
-        let members = self.members.join.recall.known_count(&self.members.table, &self.members.forgotten);
+        let members = (self.members.table.len() + self.members.former.len()) as usize;
         let held = snapshot_len(store.len() as usize, store.bytes_used(), store.log_count() as usize, members)
             + stored::len_max(&self.cx.params.limits);
         let is_outrun = writing.discarded + writing.len > BEHIND_FACTOR * held as u64;
@@ -234,9 +234,7 @@ impl Node {
         let out = &mut snapshots.records;
         match writing.step {
             Step::Members(cursor) => {
-                let Some((known, next)) =
-                    self.members.join.recall.next_known(&self.members.table, &self.members.forgotten, cursor)
-                else {
+                let Some((known, next)) = self.members.former.next_known(&self.members.table, cursor) else {
                     writing.step = Step::Rumors(StoreCursor::FIRST);
                     return;
                 };

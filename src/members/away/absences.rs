@@ -91,7 +91,7 @@ pub(crate) struct Absences {
 }
 
 impl Absences {
-    pub(super) fn new(limits: &Limits) -> Self {
+    pub(crate) fn new(limits: &Limits) -> Self {
         Self {
             list: Vec::with_capacity(Self::capacity(limits)),
             unlisted: None,
@@ -126,7 +126,7 @@ impl Absences {
 
     /// Forgets the [recalled](Self::note_recalled) members, because one of them has run ever since. It knows which of the
     /// others have left meanwhile, and which are absent.
-    pub(super) fn forget_recalled(&mut self) {
+    pub(crate) fn forget_recalled(&mut self) {
         self.list.retain(|absence| !absence.ends_at_once || absence.process.is_some());
     }
 
@@ -137,7 +137,7 @@ impl Absences {
     }
 
     /// Before the instance at `slot` is evicted or replaced, notes that it may hold unseen writes, unless it has left.
-    pub(super) fn note_displaced(&mut self, cx: &Context, table: &Table, slot: MemberSlot) {
+    pub(crate) fn note_displaced(&mut self, cx: &Context, table: &Table, slot: MemberSlot) {
         let member = table.get(slot);
         let since = if member.state.is_up() { cx.now() } else { member.settles_or_down_at };
         if member.state != State::Left && !self.is_removed(&Absence::of(member.id, since)) {
@@ -159,19 +159,19 @@ impl Absences {
     }
 
     /// Notes that the leave message of the member at `slot` is about to be applied.
-    pub(super) fn note_farewell(&mut self, table: &Table, slot: MemberSlot) {
+    pub(crate) fn note_farewell(&mut self, table: &Table, slot: MemberSlot) {
         let member = table.get(slot);
         self.dead_leaver = (member.state == State::Dead).then_some((member.id, member.settles_or_down_at));
     }
 
     /// Notes a member that has just left with unconfirmed keys. If it was held as dead, that absence goes on.
-    pub(super) fn note_keys_kept(&mut self, cx: &Context, id: NodeId) {
+    pub(crate) fn note_keys_kept(&mut self, cx: &Context, id: NodeId) {
         let died_at = self.dead_leaver.take_if(|(leaver, _)| *leaver == id).map(|(_, at)| at);
         self.note_member(cx, id, died_at.unwrap_or(cx.now()));
     }
 
     /// Ends the listed absences that match the member at `slot`, which has come up.
-    pub(super) fn note_up(&mut self, cx: &Context, table: &Table, slot: MemberSlot) {
+    pub(crate) fn note_up(&mut self, cx: &Context, table: &Table, slot: MemberSlot) {
         let (member, mut earliest) = (table.get(slot), None::<Instant>);
         let is_at_slot = |process: Process| process.boot == member.boot || process.addr == hash_of(table.addr(slot));
         self.list.retain(|absence| {
@@ -187,7 +187,7 @@ impl Absences {
     }
 
     /// Lets the absence of a member that is back go on until it can be in sync.
-    pub(super) fn note_return(&mut self, cx: &Context, id: NodeId, since: Instant) {
+    pub(crate) fn note_return(&mut self, cx: &Context, id: NodeId, since: Instant) {
         let earlier = self.returns.iter().position(|it| it.absence.id == id).map(|at| self.returns.remove(at));
         let since = match earlier {
             Some(earlier) if earlier.was_cut_short(cx, since) && earlier.absence.is_recent(cx) => {
@@ -202,7 +202,7 @@ impl Absences {
     }
 
     /// Ends the absence of a member that has left or was removed. With `boot`, its other known instances stay absent.
-    pub(super) fn note_left(&mut self, id: NodeId, boot: Option<BootId>) {
+    pub(crate) fn note_left(&mut self, id: NodeId, boot: Option<BootId>) {
         let has_left = |absence: &Absence| absence.process.zip(boot).is_none_or(|(absent, boot)| absent.boot == boot);
         self.list.retain(|absence| absence.id != id || !has_left(absence));
     }
