@@ -17,9 +17,9 @@ impl Fences {
     /// Notes that a slot or its member may have changed, and drops the votes of a member that had the slot before.
     pub(super) fn note_member(&mut self, members: &Members, slot: MemberSlot) {
         if !self.electorate.note_member(members, slot) && self.ttl.is_some() {
-            [&mut self.own_poll, &mut self.release_poll, &mut self.inquiry.poll]
-                .into_iter()
-                .for_each(|poll| poll.remove(slot));
+            self.own_poll.remove(slot);
+            self.release_poll.remove(slot);
+            self.inquiry.poll.remove(slot);
         }
     }
 

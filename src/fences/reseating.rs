@@ -142,7 +142,8 @@ impl Fences {
             cx.push(members.table.outgoing(slot, OwnSeating { asks: false }.into()));
         }
         self.advance_ballot(cx, members);
-        if (self.waiting_leader.is_some() || self.agreement.is_leading()) && now < self.bound_until() {
+        let has_open_ballot = self.waiting_leader.is_some() || self.agreement.is_leading();
+        if has_open_ballot && now < self.bound_until() {
             cx.arm_earlier(Timer::Fence, self.bound_until());
         }
     }

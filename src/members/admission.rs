@@ -250,11 +250,8 @@ impl Admission {
     /// all members have heard of the join, only a member with a full table would ask.
     pub(crate) fn recheck(&mut self, cx: &mut Context, settle: Span) {
         let now = cx.now();
-        if now >= self.known_from
-            && self.is_recent(now, settle)
-            && cx.phase() == Phase::Joined
-            && !cx.is_armed(Timer::Admission)
-        {
+        let is_known_newcomer = now >= self.known_from && self.is_recent(now, settle);
+        if is_known_newcomer && cx.phase() == Phase::Joined && !cx.is_armed(Timer::Admission) {
             self.check.is_doubtful = true;
             cx.arm(Timer::Admission, now);
         }

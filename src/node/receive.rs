@@ -19,7 +19,7 @@ use crate::state::PageResult;
 use crate::state::messages::state_piece::StatePiece;
 use crate::types::{BootId, ClusterKey, DropReason, Phase};
 use crate::wire::{
-    Binding, Datagram, Header, Kind, Listing, MAX_MAX_DATAGRAM, PROTOCOL, RawClaim, Section, Sections, State,
+    Binding, Datagram, Header, Kind, Listing, MAX_MAX_DATAGRAM, PROTOCOL, Profile, RawClaim, Section, Sections, State,
 };
 
 impl Node {
@@ -228,16 +228,7 @@ impl Node {
             Section::RumorPage(page) => self.rumors.on_rumor_page(&mut self.cx, &self.members, *sender, &page),
             // An event loop that handles only rumors ignores all other kinds of sections.
             _ if only_rumors => {}
-            Section::Ping(raw) => {
-                self.members.reachability.note_ping(self.cx.now());
-                let (is_fast_ping, answered) = self.members.take_ping(&mut self.cx, *sender, raw.nonce.get());
-                *is_fast |= is_fast_ping;
-                answered?;
-                if sender.slot.is_none() {
-                    self.members.refusals.tell_if_refused(&mut self.cx, &self.members.table, *sender);
-                }
-                return Ok(());
-            }
+            Section::Ping(raw) => return self.on_ping(sender, raw.nonce.get(), is_fast),
             Section::PingRequest(raw) => return self.members.on_ping_request(&mut self.cx, *sender, raw),
             Section::Leave(raw) => return self.members.on_leave(&mut self.cx, *sender, raw),
             Section::Hello(raw) if let Some(version) = raw.protocol().filter(|version| *version != PROTOCOL) => {
@@ -257,14 +248,7 @@ impl Node {
             Section::Claims(claims) => self.apply_claims(claims, *via),
             Section::Profiles(profiles) => {
                 for profile in profiles {
-                    if self.members.refusals.admits(&mut self.cx, &self.members.table, sender, &profile) {
-                        if *is_page && profile.claim.state == State::Dead {
-                            self.members.copy_death(&mut self.cx, &profile, *via);
-                        } else {
-                            self.members.apply_profile(&mut self.cx, &profile, *via, sender.id);
-                        }
-                        self.report_changes();
-                    }
+                    self.on_profile(sender, &profile, *via, *is_page);
                 }
             }
             Section::Cookie(raw) => self.on_cookie(*sender, raw),
@@ -305,6 +289,31 @@ impl Node {
         }
         self.cx.report_implausible(sender.addr, || self.members.table.named(sender.id));
         Ok(())
+    }
+
+    /// Answers a ping. Sets `is_fast` if it belongs to fast suspicion.
+    fn on_ping(&mut self, sender: &Sender, nonce: u32, is_fast: &mut bool) -> Result<(), DropReason> {
+        self.members.reachability.note_ping(self.cx.now());
+        let (is_fast_ping, answered) = self.members.take_ping(&mut self.cx, *sender, nonce);
+        *is_fast |= is_fast_ping;
+        answered?;
+        if sender.slot.is_none() {
+            self.members.refusals.tell_if_refused(&mut self.cx, &self.members.table, *sender);
+        }
+        Ok(())
+    }
+
+    /// Applies a profile, unless the program refuses its member.
+    fn on_profile(&mut self, sender: &Sender, profile: &Profile<'_>, via: UpdateSource, is_page: bool) {
+        if !self.members.refusals.admits(&mut self.cx, &self.members.table, sender, profile) {
+            return;
+        }
+        if is_page && profile.claim.state == State::Dead {
+            self.members.copy_death(&mut self.cx, profile, via);
+        } else {
+            self.members.apply_profile(&mut self.cx, profile, via, sender.id);
+        }
+        self.report_changes();
     }
 
     /// Drops the updates of a node that the program has refused, and its requests for the members and the keys.

@@ -143,6 +143,13 @@ impl SeatingSection<'_> {
     }
 }
 
+/// Whether the seats are few enough and sorted, and `resigned` has bits only for them.
+fn is_list(seats: &[RawSeat], resigned: u64) -> bool {
+    seats.len() <= SEATS_MAX
+        && seats.is_sorted_by(|a, b| a.member.get() < b.member.get())
+        && resigned >> seats.len() == 0
+}
+
 impl<'a> Body<'a> for SeatingSection<'a> {
     fn read(count: u8, body: &'a [u8]) -> Option<Self> {
         let (head, rest) = RawSeating::ref_from_prefix(body).ok()?;
@@ -152,11 +159,6 @@ impl<'a> Body<'a> for SeatingSection<'a> {
 
     fn check(&self) -> bool {
         let RawSeating { voter, origin, forced, flags, zero, epoch, promised, proposed, resigned, .. } = *self.head;
-        let is_list = |seats: &[RawSeat], resigned: u64| {
-            seats.len() <= SEATS_MAX
-                && seats.is_sorted_by(|a, b| a.member.get() < b.member.get())
-                && resigned >> seats.len() == 0
-        };
         zero == [0; 2]
             && flags & !(LEADS | ASKS | BINDING | RESIGNS) == 0
             && voter.get() != VoterId::UNBOUND.0

@@ -237,14 +237,17 @@ impl Absences {
     /// Returns the time up to which all processes have been in touch with the cluster, if any is absent or only just back.
     /// Also returns the one that is absent for longest.
     pub(super) fn oldest(&self, cx: &Context, table: &Table, roster: &Roster) -> Option<(Instant, Option<NodeId>)> {
-        let is_unsynced = |back: &&Return| {
-            let dead = table.find(back.absence.id).and_then(|slot| self.of_dead(table.get(slot)));
-            back.absence.is_recent(cx)
-                && (cx.now() < back.synced_at(cx) || dead.is_some_and(|again| back.was_cut_short(cx, again.since)))
-        };
         let absent = self.all(cx, table, roster).map(|absence| (absence.start(cx), absence.id)).min();
-        let returns = self.returns.iter().filter(is_unsynced).map(|back| back.absence.start(cx));
+        let returns =
+            self.returns.iter().filter(|back| self.is_unsynced(cx, table, back)).map(|back| back.absence.start(cx));
         Some((returns.chain(absent.map(|(start, _)| start)).min()?, absent.map(|(_, id)| id)))
+    }
+
+    /// Whether a member that is back has had no time to get in sync: not yet, or not before it died again.
+    fn is_unsynced(&self, cx: &Context, table: &Table, back: &Return) -> bool {
+        let dead = table.find(back.absence.id).and_then(|slot| self.of_dead(table.get(slot)));
+        let was_cut_short = dead.is_some_and(|again| back.was_cut_short(cx, again.since));
+        back.absence.is_recent(cx) && (cx.now() < back.synced_at(cx) || was_cut_short)
     }
 
     /// Returns a process outside the member table that has been absent since before `time`. A node that has started later

@@ -166,7 +166,8 @@ impl MissingMembers {
     /// Takes over what another node knows of a member that is not up here.
     pub fn learn(&mut self, now: Instant, departure: Departure) {
         // A member without an entry may be among the unnamed ones, and must not count twice.
-        if self.find(departure.id).is_ok() || !departure.is_gone && self.unnamed == 0 {
+        let is_uncounted = !departure.is_gone && self.unnamed == 0;
+        if self.find(departure.id).is_ok() || is_uncounted {
             self.put(now, departure);
         }
     }

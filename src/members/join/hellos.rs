@@ -6,7 +6,7 @@
 use core::hash::Hasher;
 use core::net::{IpAddr, SocketAddr};
 
-use super::targets::{BACKOFF_MAX, LeadsBack, TargetKind};
+use super::targets::{Answer, BACKOFF_MAX, LeadsBack, TargetKind};
 use super::{JoinStep, Joining};
 use crate::context::{Context, Sender, Timer};
 use crate::events::Notice;
@@ -25,6 +25,11 @@ const _: () = assert!(BACKOFF_MAX <= 1 << DOUBLINGS_MAX);
 const SILENCE_FACTOR: u32 = 8;
 /// The longest time between two notices that no seed answers.
 const SILENCE_MAX: Span = Span::secs(3_600);
+
+/// Returns for how long the answer to a hello counts for the decision to found a cluster.
+pub(super) fn answer_lifetime(cx: &Context) -> Span {
+    cx.params.hello_interval * (2 * EAGER_ROUNDS) + cx.params.ack_ceiling
+}
 
 impl Joining {
     /// Sends a hello to `addr`, if it is a [join target](super::targets).
@@ -47,7 +52,7 @@ impl Joining {
     /// After this node has founded a cluster, goes on greeting the seeds that were joining. They may join another founder,
     /// of which this node knows nothing.
     pub(crate) fn follow_joining_seeds(&mut self, cx: &mut Context) {
-        for seed in self.targets.iter_mut().filter(|seed| matches!(seed.answer, Some((_, _, SeedStatus::Joining)))) {
+        for seed in self.targets.iter_mut().filter(|seed| seed.was_joining()) {
             (seed.wanted, self.hello_rounds) = (true, 0);
             cx.arm(Timer::Join, cx.now() + cx.params.hello_interval);
         }
@@ -145,7 +150,6 @@ impl Joining {
     ///   must also have waited for `cold_start_wait`.
     pub(crate) fn may_found(&self, cx: &Context) -> bool {
         let now = cx.now();
-        let answers_count_for = cx.params.hello_interval * (2 * EAGER_ROUNDS) + cx.params.ack_ceiling;
         let mut others = self.targets.iter().filter(|target| !target.leads_back_directly()).peekable();
         if others.peek().is_none() {
             return true;
@@ -157,23 +161,25 @@ impl Joining {
             if target.answers_unreadably(cx) {
                 return false;
             }
-            match target.answer.filter(|(_, at, _)| now.since(*at) <= answers_count_for) {
-                Some((id, _, SeedStatus::Joining)) => {
+            match target.answer_within(now, answer_lifetime(cx)) {
+                Some(answer) if answer.is_joining() => {
                     joiners += 1;
-                    is_smallest &= cx.me.id < id;
+                    is_smallest &= cx.me.id < answer.id;
                 }
-                Some((_, _, SeedStatus::Joined | SeedStatus::Full | SeedStatus::Taken)) => any_member = true,
+                Some(_) => any_member = true,
                 None if target.kind != TargetKind::Seed => {}
                 None if target.leads_back == LeadsBack::No => silent += 1,
                 None => translated += 1,
             }
         }
-        if !any_member
-            && self.recall.founding_wait(cx, silent + translated > 0, is_smallest).is_some_and(|wait| waited >= wait)
-        {
+        if any_member {
+            return false;
+        }
+        if self.recall.founding_wait(cx, silent + translated > 0, is_smallest).is_some_and(|wait| waited >= wait) {
             return true;
         }
-        if translated > 0 && joiners == 0 && !any_member && silent == 0 {
+        let do_all_lead_back = translated > 0 && joiners == 0 && silent == 0;
+        if do_all_lead_back {
             // The seeds are behind NAT or a load balancer, and may yet lead other joining nodes to this node. So wait
             // for them.
             return long_enough;
@@ -182,7 +188,7 @@ impl Joining {
         // hello before this node founds a cluster with it.
         let has_lasted =
             self.other_joiner_since().is_some_and(|since| now.since(since) >= cx.params.hello_interval * 2);
-        joiners > 0 && is_smallest && !any_member && has_lasted && (silent == 0 || long_enough)
+        joiners > 0 && is_smallest && has_lasted && (silent == 0 || long_enough)
     }
 
     /// Notes that another node is joining too, and sends the next hellos soon. This node may found a cluster with it,
@@ -255,7 +261,8 @@ impl Joining {
         // The sender is joining as well, so this node may found a cluster with it.
         let index = self.targets.add(sender.addr, TargetKind::Joiner);
         if let Some(target) = index.and_then(|index| self.targets.get_mut(index)) {
-            (target.answer, target.joiner) = (Some((sender.id, cx.now(), SeedStatus::Joining)), Some(sender.boot));
+            target.answer = Some(Answer { id: sender.id, at: cx.now(), status: SeedStatus::Joining });
+            target.joiner = Some(sender.boot);
             // Resetting the nonce permits one more hello to this address: one in return for each received.
             target.nonce = 0;
         }
@@ -272,7 +279,7 @@ impl Joining {
     ) -> Option<SocketAddr> {
         let target = self.targets.by_nonce(cookie.nonce)?;
         target.nonce = 0;
-        target.answer = Some((sender.id, cx.now(), cookie.status));
+        target.answer = Some(Answer { id: sender.id, at: cx.now(), status: cookie.status });
         target.unopened_at = None;
         target.leads_back = LeadsBack::No;
         target.wanted &= match cookie.status {
@@ -442,7 +449,7 @@ mod tests {
             for (n, answer) in (1..).zip(answers) {
                 join.targets.add(addr(n), TargetKind::Seed);
                 join.targets.by_addr(addr(n)).expect("a seed").answer =
-                    answer.map(|(id, status)| (id, fx.cx.now(), status));
+                    answer.map(|(id, status)| Answer { id, at: fx.cx.now(), status });
             }
             assert_eq!(join.may_found(&fx.cx), founds, "{why}");
         }

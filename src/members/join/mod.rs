@@ -310,8 +310,8 @@ impl Members {
     /// Introduces this node to the seeds that have answered.
     pub(crate) fn introduce_to_seeds(&self, cx: &mut Context) {
         for target in self.join.targets.iter() {
-            if let Some((id, ..)) = target.answer {
-                self.send_introduction(cx, id, target.addr);
+            if let Some(answer) = target.answer {
+                self.send_introduction(cx, answer.id, target.addr);
             }
         }
     }

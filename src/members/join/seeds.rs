@@ -7,15 +7,14 @@
 
 use core::net::SocketAddr;
 
-use super::hellos::{DOUBLINGS_MAX, EAGER_ROUNDS};
+use super::hellos::{DOUBLINGS_MAX, EAGER_ROUNDS, answer_lifetime};
 use super::recall::Round;
-use super::targets::{BACKOFF_MAX, JoinTarget, LeadsBack, TargetKind};
+use super::targets::{Answer, BACKOFF_MAX, JoinTarget, LeadsBack, TargetKind};
 use super::{JoinStep, Joining};
 use crate::context::{Context, Timer};
 use crate::members::away::former::FormerMembers;
 use crate::members::table::{LOCAL_SLOT, Table};
 use crate::types::{Phase, Refusal};
-use crate::wire::SeedStatus;
 
 impl Joining {
     /// Adds seeds, and sends them hellos unless this node is idle.
@@ -75,23 +74,17 @@ impl Joining {
 
     /// Forgets the join targets and the other joining nodes whose answers are too old.
     pub(crate) fn review_join_targets(&mut self, cx: &Context) {
-        let now = cx.now();
-        let answers_count_for = cx.params.hello_interval * (2 * EAGER_ROUNDS) + cx.params.ack_ceiling;
+        let (now, lifetime) = (cx.now(), answer_lifetime(cx));
         self.targets.retain(|target| match target.kind {
             TargetKind::Seed | TargetKind::Recalled => true,
             // The hello in return may have been deferred.
             TargetKind::Joiner if target.nonce == 0 => true,
-            TargetKind::Joiner => target.answer.is_some_and(|(_, at, _)| now.since(at) <= answers_count_for),
+            TargetKind::Joiner => target.answer_within(now, lifetime).is_some(),
             // Each hello from a member permits only one hello in return.
             TargetKind::Greeter => target.nonce == 0 && target.answer.is_none(),
             TargetKind::Namesake | TargetKind::Lost => false,
         });
-        let is_joining = |target: &JoinTarget| {
-            target
-                .answer
-                .is_some_and(|(_, at, status)| status == SeedStatus::Joining && now.since(at) <= answers_count_for)
-        };
-        if !self.targets.iter().any(is_joining) {
+        if !self.targets.iter().filter_map(|target| target.answer_within(now, lifetime)).any(Answer::is_joining) {
             self.set_other_joiner(None);
         }
     }
@@ -140,9 +133,7 @@ impl Joining {
         }
         let (now, params) = (cx.now(), &cx.params);
         let counts_for = params.hello_interval * (2 * BACKOFF_MAX);
-        let is_member = |seed: &JoinTarget| {
-            seed.answer.is_some_and(|(_, at, status)| status != SeedStatus::Joining && now.since(at) <= counts_for)
-        };
+        let mut answers = self.other_seeds().filter_map(|seed| seed.answer_within(now, counts_for));
         let wait = if self.is_recalled_seed_silent(table) {
             params.hello_interval
         } else if self.has_seed_answered() {
@@ -151,15 +142,13 @@ impl Joining {
         } else {
             params.cold_start_wait
         };
-        self.other_seeds().any(is_member) || now.since(self.started_at) < wait
+        answers.any(|answer| !answer.is_joining()) || now.since(self.started_at) < wait
     }
 
     /// Whether this node must not send hellos to other joining nodes yet. They may have asked for a former owner of its
     /// address. If a seed is joining too, no cluster exists yet, and any of them may found it.
     fn defers_joiners(&self, cx: &Context, table: &Table) -> bool {
-        let is_joining = |seed: &JoinTarget| {
-            matches!(seed.answer, Some((_, _, SeedStatus::Joining))) || seed.leads_back != LeadsBack::No
-        };
+        let is_joining = |seed: &JoinTarget| seed.was_joining() || seed.leads_back != LeadsBack::No;
         self.awaits_seeds(cx, table) && !self.other_seeds().any(is_joining)
     }
 
@@ -189,7 +178,8 @@ impl Joining {
             let is_new = self.targets.index_of(addr).is_none();
             let is_target = !is_new || self.targets.add(addr, TargetKind::Recalled).is_some();
             // A joining node sends hellos to all its targets anyway.
-            if is_target && (is_new || cx.phase() == Phase::Joined) && addr != table.addr(LOCAL_SLOT) {
+            let needs_hello = is_new || cx.phase() == Phase::Joined;
+            if is_target && needs_hello && addr != table.addr(LOCAL_SLOT) {
                 self.send_hello(cx, addr);
             }
         }

@@ -67,6 +67,24 @@ pub enum LeadsBack {
     Translated(Instant),
 }
 
+/// An answer to a hello.
+#[derive(Clone, Copy, Debug)]
+pub struct Answer {
+    /// The node that has sent it.
+    pub id: NodeId,
+    /// The time of its arrival.
+    pub at: Instant,
+    /// Whether this node can join through the sender.
+    pub status: SeedStatus,
+}
+
+impl Answer {
+    /// Whether the sender is no member, but joining too.
+    pub(super) fn is_joining(self) -> bool {
+        self.status == SeedStatus::Joining
+    }
+}
+
 /// An address to which this node sends hellos in order to join or to find lost members, and the last answer from there.
 #[derive(Clone, Copy, Debug)]
 pub struct JoinTarget {
@@ -84,9 +102,8 @@ pub struct JoinTarget {
     pub is_in_doubt: bool,
     /// The nonce of the unanswered hellos to the address; 0 if there are none.
     pub nonce: u64,
-    /// The last answer to a hello: the node that sent it, the time of its arrival, and whether this node can join
-    /// through that node. `None` before the first answer.
-    pub answer: Option<(NodeId, Instant, SeedStatus)>,
+    /// The last answer to a hello; `None` before the first one.
+    pub answer: Option<Answer>,
     /// Whether hellos to the address come back to this node itself, for instance through a load balancer.
     pub leads_back: LeadsBack,
     /// The time at which the address was last named as a seed; zero for other addresses.
@@ -131,7 +148,26 @@ impl JoinTarget {
     }
 
     fn has_answered_within(&self, now: Instant, span: Span) -> bool {
-        self.answer.is_some_and(|(_, at, _)| now.since(at) <= span)
+        self.answer_within(now, span).is_some()
+    }
+
+    /// Returns the last answer, unless it is older than `span`.
+    pub(super) fn answer_within(&self, now: Instant, span: Span) -> Option<Answer> {
+        self.answer.filter(|answer| now.since(answer.at) <= span)
+    }
+
+    /// Whether the last answer came from a node that was joining too.
+    pub(super) fn was_joining(&self) -> bool {
+        self.answer.is_some_and(Answer::is_joining)
+    }
+
+    /// Whether this is a seed that has not led back to this node lately.
+    fn is_promising_seed(&self, now: Instant) -> bool {
+        let may_lead_elsewhere = match self.leads_back {
+            LeadsBack::No => true,
+            LeadsBack::Directly(at) | LeadsBack::Translated(at) => now.since(at) >= LED_BACK_PAUSE,
+        };
+        self.kind == TargetKind::Seed && may_lead_elsewhere
     }
 
     /// Whether the address has recently sent an answer that this node could not open.
@@ -322,13 +358,7 @@ impl JoinTargets {
     /// Returns the seed that should get the next hello. All seeds take turns. Skips a seed if a hello to it has reached
     /// this node itself within the last minute.
     pub fn next_seed(&mut self, now: Instant) -> Option<&mut JoinTarget> {
-        let may_lead_elsewhere = |target: &JoinTarget| match target.leads_back {
-            LeadsBack::No => true,
-            LeadsBack::Directly(at) | LeadsBack::Translated(at) => now.since(at) >= LED_BACK_PAUSE,
-        };
-        let is_seed = |target: &Option<JoinTarget>| {
-            target.is_some_and(|target| target.kind == TargetKind::Seed && may_lead_elsewhere(&target))
-        };
+        let is_seed = |target: &Option<JoinTarget>| target.is_some_and(|target| target.is_promising_seed(now));
         let targets = &self.targets[..self.end];
         let after = Some(self.last_seed + 1).filter(|index| *index < targets.len()).unwrap_or_default();
         let (before, behind) = targets.split_at(after);
@@ -446,7 +476,9 @@ mod tests {
             "the one that was named first"
         );
         let id = NodeId::from_u64(1);
-        targets.iter_mut().for_each(|target| target.answer = Some((id, at(9), SeedStatus::Joined)));
+        targets
+            .iter_mut()
+            .for_each(|target| target.answer = Some(Answer { id, at: at(9), status: SeedStatus::Joined }));
         assert_eq!(targets.name_seed(addr(4), at(10), patience), None, "both have answered");
     }
 

@@ -66,6 +66,26 @@ struct Neighbour {
     patience: Patience,
 }
 
+impl Neighbour {
+    /// Whether an ack from `sender` answers the last ping in time, or the request to a helper.
+    fn is_answered_by(&self, now: Instant, params: FastParams, sender: MemberSlot, nonce: u32) -> bool {
+        match self.stage {
+            Stage::Testing(ping) => {
+                ping.nonce == nonce && self.slot == sender && now.since(ping.sent_at) <= params.interval
+            }
+            Stage::Asking(request) => request.nonce == nonce,
+            Stage::Watching { .. } | Stage::Suspected { .. } => false,
+        }
+    }
+
+    /// Whether the neighbour has been silent since the request with this nonce, and is not suspected yet.
+    fn is_silent_since_request(&self, table: &Table, nonce: u32) -> bool {
+        let Stage::Asking(request) = self.stage else { return false };
+        let member = table.get(self.slot);
+        request.nonce == nonce && member.heard_at < request.sent_at && member.state == State::Alive
+    }
+}
+
 /// The state of fast suspicion. It stays empty if the parameters have none.
 #[derive(Debug, Default)]
 pub(crate) struct FastWatch {
@@ -91,6 +111,13 @@ impl FastWatch {
             *self = Self { pings_at: cx.now() + params.interval, ..Self::default() };
             cx.arm(Timer::FastWatch, self.pings_at);
         }
+    }
+
+    /// Returns the member at a slot as a neighbour. One that is watched already keeps its progress.
+    fn neighbour_at(&self, now: Instant, table: &Table, params: FastParams, slot: MemberSlot) -> Neighbour {
+        let boot = table.get(slot).boot;
+        let known = self.neighbours.into_iter().flatten().find(|known| (known.slot, known.boot) == (slot, boot));
+        known.unwrap_or(Neighbour { slot, boot, stage: untested(now), patience: Patience::new(now, params.silence) })
     }
 
     fn may_ping_neighbours(&self, cx: &Context, params: FastParams) -> bool {
@@ -243,19 +270,9 @@ impl Members {
         let groups = self.topology().watched_groups();
         let [successor, predecessor] =
             DIRECTIONS.map(|direction| ring.neighbour(&self.table, cx.me.id, direction, groups, can_watch));
-        let before = self.fast_watch.neighbours;
-        let neighbour = |slot: MemberSlot| {
-            let boot = self.table.get(slot).boot;
-            let known = before.into_iter().flatten().find(|known| (known.slot, known.boot) == (slot, boot));
-            known.unwrap_or(Neighbour {
-                slot,
-                boot,
-                stage: untested(now),
-                patience: Patience::new(now, params.silence),
-            })
-        };
         let predecessor = if predecessor == successor { None } else { predecessor };
-        self.fast_watch.neighbours = [successor.map(neighbour), predecessor.map(neighbour)];
+        self.fast_watch.neighbours =
+            [successor, predecessor].map(|slot| Some(self.fast_watch.neighbour_at(now, &self.table, params, slot?)));
     }
 
     /// Asks helpers if a neighbour has been silent for too long, and probes it if it is suspected. Returns `true` if
@@ -294,7 +311,8 @@ impl Members {
         if answers {
             self.note_proof_of_life(cx, slot);
         }
-        if answers || !self.accuses(cx, slot) && !self.has_enough_accusers(cx, slot) {
+        let lacks_evidence = !self.accuses(cx, slot) && !self.has_enough_accusers(cx, slot);
+        if answers || lacks_evidence {
             self.probe(cx, slot);
         }
     }
@@ -313,13 +331,7 @@ impl Members {
     pub(crate) fn on_fast_ack(&mut self, cx: &mut Context, sender: MemberSlot, nonce: u32) {
         let now = cx.now();
         let Some(params) = cx.params.fast else { return };
-        let is_answered = |neighbour: &Neighbour| match neighbour.stage {
-            Stage::Testing(ping) => {
-                ping.nonce == nonce && neighbour.slot == sender && now.since(ping.sent_at) <= params.interval
-            }
-            Stage::Asking(request) => request.nonce == nonce,
-            Stage::Watching { .. } | Stage::Suspected { .. } => false,
-        };
+        let is_answered = |neighbour: &Neighbour| neighbour.is_answered_by(now, params, sender, nonce);
         let Some((at, neighbour)) = self.fast_watch.find_neighbour(cx, &self.table, is_answered) else { return };
         self.fast_watch.neighbours[at] = Some(Neighbour { stage: Stage::Watching { since: now }, ..neighbour });
         if neighbour.slot == sender {
@@ -333,11 +345,7 @@ impl Members {
     /// towards a second member.
     pub(crate) fn on_fast_nack(&mut self, cx: &mut Context, nonce: u32, reason: NackReason) {
         let Some(params) = cx.params.fast else { return };
-        let is_silent = |neighbour: &Neighbour| {
-            let member = self.table.get(neighbour.slot);
-            let Stage::Asking(request) = neighbour.stage else { return false };
-            request.nonce == nonce && member.heard_at < request.sent_at && member.state == State::Alive
-        };
+        let is_silent = |neighbour: &Neighbour| neighbour.is_silent_since_request(&self.table, nonce);
         let Some((_, neighbour)) = self.fast_watch.find_neighbour(cx, &self.table, is_silent) else { return };
         // If this node is late, an ack of the neighbour may wait in the socket behind this nack.
         if reason != NackReason::Unknown && !self.fast_watch.is_late(cx, params) {

@@ -122,7 +122,8 @@ impl Members {
         let target = probe.target;
         let is_contact = probe.needs_ack || self.table.get(target).state == State::Alive;
         let may_accuse = probe.accuses_far || probe.stage != ProbeStage::Direct;
-        if self.zones.is_far(target) && self.roster.is_up(target) && is_contact && !may_accuse {
+        let is_up_far_away = self.zones.is_far(target) && self.roster.is_up(target);
+        if is_up_far_away && is_contact && !may_accuse {
             // A target in another large zone is not accused: its own zone probes it, and links fail more often than
             // zones.
             self.on_far_silence(cx, index);

@@ -151,7 +151,8 @@ impl Members {
     /// Returns the number of suspects outside far zones, including those for which no suspicion record is free yet.
     fn near_suspects(&self) -> u32 {
         let recorded = self.suspicions.len();
-        if recorded == 0 || !self.suspicions.is_any_waiting() && !self.zones.uses_bridges() {
+        let are_all_near_and_recorded = !self.suspicions.is_any_waiting() && !self.zones.uses_bridges();
+        if recorded == 0 || are_all_near_and_recorded {
             return recorded;
         }
         self.zones.ring().count(self.zones.near_groups().suspected())

@@ -98,7 +98,8 @@ impl Members {
         let is_last = self.suspicion(target).is_in_last_probe();
         let is_near_and_silent =
             !self.zones.is_far(target) && (self.silent_zone_of(target).is_some() || self.zones.is_apart(target));
-        if lacks_helpers || is_elsewhere && (!is_last || is_near_and_silent) {
+        let may_have_bad_route = is_elsewhere && (!is_last || is_near_and_silent);
+        if lacks_helpers || may_have_bad_route {
             self.topology().add_helper_in_third_zone(cx, target, helpers);
         }
         if is_elsewhere && !self.zones.is_far(target) {

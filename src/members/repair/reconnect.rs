@@ -186,7 +186,8 @@ impl Greetings {
         let (now, longest, is_latest) = (cx.now(), cx.params.revive_interval, nth + 1 == self.0.len());
         let greeting = &mut self.0[nth];
         let interval = greeting.interval(now, cx.params.hello_interval, longest);
-        if cx.phase() != Phase::Joined || interval == longest && !is_seed && !is_latest {
+        let is_over = interval == longest && !is_seed && !is_latest;
+        if cx.phase() != Phase::Joined || is_over {
             self.0.remove(nth);
             return false;
         }

@@ -263,7 +263,8 @@ impl KeyChoice {
         // And an unknown node at a lost member's address may belong to another cluster with the same keys. A side that
         // has this node as its seed does not, but it changes the key of no larger side.
         let is_other_side = self.seeker == Some(sender.id) && cookie.members >= topology.roster.up_count();
-        if cookie.held.is_none() && (cx.phase() == Phase::Joining || is_unrelated && !is_other_side) {
+        let may_be_other_cluster = is_unrelated && !is_other_side;
+        if cookie.held.is_none() && (cx.phase() == Phase::Joining || may_be_other_cluster) {
             return false;
         }
         let is_outnumbered =

@@ -115,7 +115,8 @@ impl Sealer {
         // A member that has restarted also sends a whois for other datagrams. Its answer then cancels the trial. A stranger
         // is not asked, since the question is longer than its whois.
         let is_member = table.find(from.id).is_some_and(|slot| table.addr(slot) == from.addr);
-        if is_awaited && is_member && cx.is_member() && Some(key) != self.sender_key().map(Key::id) {
+        let has_other_key = is_member && Some(key) != self.sender_key().map(Key::id);
+        if is_awaited && has_other_key && cx.is_member() {
             self.ask_about_key(cx, from.id, from.addr);
         }
         if self.choice.on_refusal(cx, table, from, key, is_awaited) {
@@ -212,10 +213,9 @@ impl Members {
         let body = authenticate(self.sealer.as_deref(), datagram, binding, room);
         // Checksum and tag cover all 64 bits of the packet counter, but the header has only the lower half. The upper half
         // is a guess for a sender's first datagram, and after a silence. If that is wrong, the sender must introduce itself.
-        if matches!(body, Err(Dropped::For(DropReason::Corrupt) | Dropped::Seal(SealDrop::Forged)))
-            && let Some(slot) = sender.slot
-            && (datagram.header.intro.is_none() || key.is_none())
-        {
+        let has_failed = matches!(body, Err(Dropped::For(DropReason::Corrupt) | Dropped::Seal(SealDrop::Forged)));
+        let may_be_wrong_guess = has_failed && (datagram.header.intro.is_none() || key.is_none());
+        if may_be_wrong_guess && let Some(slot) = sender.slot {
             let member = self.table.get(slot);
             if member.counter == 0 {
                 send_whois(cx, sender.addr, datagram);

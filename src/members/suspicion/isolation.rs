@@ -53,7 +53,8 @@ impl CutOff {
         let has_majority_in_table =
             cx.phase() == Phase::Joined && members.reachable_count() > members.missing.count().max(1);
         let reached = self.reached_if_too_few(cx, members);
-        if !has_majority_in_table || self.pings > 0 && reached.is_none() {
+        let have_enough_answered = self.pings > 0 && reached.is_none();
+        if !has_majority_in_table || have_enough_answered {
             *self = Self::default();
             return;
         }

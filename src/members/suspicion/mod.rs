@@ -506,7 +506,8 @@ impl Members {
     /// that other members hold. `generation` is at least this node's current generation.
     pub(crate) fn raise_above_generation(&mut self, cx: &mut Context, generation: u32) {
         let (own, theirs) = (self.table.get(LOCAL_SLOT).incarnation, Incarnation::new(generation, 0));
-        if cx.phase() != Phase::Joined || theirs.generation() > own.generation() && !theirs.plausible_after(own) {
+        let is_implausible = theirs.generation() > own.generation() && !theirs.plausible_after(own);
+        if cx.phase() != Phase::Joined || is_implausible {
             cx.counters.claims_implausible += 1;
             return;
         }

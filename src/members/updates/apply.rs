@@ -183,15 +183,16 @@ impl Members {
     /// Applies a claim about a member in the table.
     fn apply_known(&mut self, cx: &mut Context, slot: MemberSlot, claim: &Claim, source: UpdateSource) {
         let now = cx.now();
-        let member = self.table.get(slot);
-        let (held, boot) = ((member.state, member.incarnation), member.boot);
-        if claim.incarnation == held.1 && claim.state == held.0 && claim.state != State::Suspect {
+        let held = self.table.get(slot).claim();
+        // A suspicion may have a new accuser.
+        let is_repeated = claim.incarnation == held.incarnation && claim.state == held.state;
+        if is_repeated && claim.state != State::Suspect {
             cx.counters.claims_known += 1;
             return;
         }
-        if claim.incarnation.generation() > held.1.generation() {
+        if claim.incarnation.generation() > held.incarnation.generation() {
             cx.counters.claims_need_profile += 1;
-            if claim.incarnation.plausible_after(held.1) {
+            if claim.incarnation.plausible_after(held.incarnation) {
                 self.want_profile(cx, claim, source);
             } else {
                 cx.note_implausible_claim();
@@ -199,9 +200,9 @@ impl Members {
             return;
         }
         let suspicion;
-        let is_death = claim.state == State::Dead && held.0.is_up();
+        let is_death = claim.state == State::Dead && held.state.is_up();
         let is_copy = matches!(source, UpdateSource::TableCopy { .. });
-        let is_new = claim.boot == boot.short() && supersedes((claim.state, claim.incarnation), held);
+        let is_new = replaces(claim, &held);
         if is_death && is_copy && is_new && self.zones.is_unreachable(slot) {
             // The sender has declared the whole zone dead, and this node cannot reach that zone either.
             return self.give_up(cx, slot, claim);
@@ -219,8 +220,9 @@ impl Members {
             }
             None => claim,
         };
-        let same_suspicion = held == (State::Suspect, claim.incarnation) && claim.state == State::Suspect;
-        if claim.boot != boot.short() || !supersedes((claim.state, claim.incarnation), held) {
+        let same_suspicion =
+            held.state == State::Suspect && claim.state == State::Suspect && held.incarnation == claim.incarnation;
+        if !replaces(claim, &held) {
             cx.counters.claims_known += 1;
             if same_suspicion {
                 let limits = self.sends(cx);
@@ -236,7 +238,7 @@ impl Members {
         self.apply_member_state(cx, slot, claim, now);
         // Every member forwards a refutation, even if it never believed the death. Those that did may be few, and the
         // last of them would otherwise have to wait for anti-entropy.
-        let (form, priority) = match (held.0, claim.state) {
+        let (form, priority) = match (held.state, claim.state) {
             (_, State::Suspect) => (self.suspicion_form(cx), UpdatePriority::Urgent),
             (_, State::Dead | State::Left) => (Form::Claim, UpdatePriority::Urgent),
             (State::Alive, State::Alive) => (Form::Claim, UpdatePriority::SuspicionRefutation),
@@ -503,6 +505,11 @@ impl Members {
         let member = self.table.member_ref(cx, slot);
         cx.emit(event(member));
     }
+}
+
+/// Whether a claim is about the instance that the table holds, and [supersedes] its entry.
+fn replaces(claim: &Claim, held: &Claim) -> bool {
+    claim.boot == held.boot && supersedes((claim.state, claim.incarnation), (held.state, held.incarnation))
 }
 
 /// Whether the claim `new` replaces the claim `old` about the same member.

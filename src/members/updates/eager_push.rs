@@ -126,28 +126,30 @@ impl PendingPush {
     }
 }
 
+/// Returns the ids and slots of the members in a range of ids that are up, this node included.
+fn up_between(members: &Members, first: NodeId, last: NodeId) -> impl Iterator<Item = (NodeId, MemberSlot)> {
+    let up = members.table.range(first, last).filter(|slot| *slot == LOCAL_SLOT || members.roster.is_up(*slot));
+    up.map(|slot| (members.table.get(slot).id, slot))
+}
+
 impl Members {
     /// Returns the slots of the peers for eager push. Computes them again if the membership has changed.
     pub(crate) fn eager_peers(&self, cx: &mut Context) -> ArrayVec<MemberSlot, DEGREE_MAX> {
         if cx.eager.version != self.graph.version {
             let mut targets = [MemberSlot::NONE; DEGREE_MAX];
-            let (table, roster) = (&self.table, &self.roster);
-            let up = |first, last| {
-                let up = table.range(first, last).filter(|slot| *slot == LOCAL_SLOT || roster.is_up(*slot));
-                up.map(|slot| (table.get(slot).id, slot))
-            };
-            let (me, fanout, zones) = ((cx.me.id, LOCAL_SLOT), cx.params.fanout, &self.zones);
+            let (me, fanout, zones) = (cx.me.id, cx.params.fanout, &self.zones);
             let mut peers = ArrayVec::new_const();
             if zones.uses_bridges() {
                 // The members of this node's zone form a graph of their own, along which urgent data is forwarded.
-                let in_own_zone = |first, last| up(first, last).filter(|(_, slot)| zones.is_own(*slot));
-                let found = self.graph.ranks_in_zone.forward_targets(me, fanout, &mut targets, in_own_zone);
+                let in_own_zone = |first, last| up_between(self, first, last).filter(|(_, slot)| zones.is_own(*slot));
+                let found = self.graph.ranks_in_zone.forward_targets(me, LOCAL_SLOT, fanout, &mut targets, in_own_zone);
                 peers.extend(targets[..found].iter().copied());
             }
             if !zones.uses_bridges() || zones.ring().count(zones.near_groups()) > zones.own_len() {
                 // Members in no large zone are reached along the graph of all members. If this node is in no large
                 // zone, it uses only that graph.
-                let found = self.graph.ranks.forward_targets(me, fanout, &mut targets, up);
+                let up = |first, last| up_between(self, first, last);
+                let found = self.graph.ranks.forward_targets(me, LOCAL_SLOT, fanout, &mut targets, up);
                 let outsiders =
                     targets[..found].iter().filter(|slot| !zones.uses_bridges() || zones.is_near_outsider(**slot));
                 let room = peers.remaining_capacity();

@@ -130,23 +130,23 @@ impl Ranks {
     }
 
     /// Finds the peers to which the member `me` forwards a rumor. Writes their slots to `targets`, at most `degree`,
-    /// and returns their number. `me` is the id and slot of the member. `up` returns the ids and slots of the members
-    /// that are up in a range of ids, in any order.
+    /// and returns their number. `up` returns the ids and slots of the members that are up in a range of ids, in any order.
     pub fn forward_targets<I: Iterator<Item = (NodeId, MemberSlot)>>(
         &self,
-        me: (NodeId, MemberSlot),
+        me: NodeId,
+        own_slot: MemberSlot,
         degree: usize,
         targets: &mut [MemberSlot; DEGREE_MAX],
         up: impl Fn(NodeId, NodeId) -> I,
     ) -> usize {
         let (n, degree) = (self.len, degree.min(DEGREE_MAX));
-        let rank = self.rank_of(me.0, &up);
+        let rank = self.rank_of(me, &up);
         debug_assert!(rank < n, "the member itself is counted");
         // In a small cluster, everybody forwards to everybody.
         let (to_all, mut found) = (n <= degree + 1, 0);
         for k in 1..=if to_all { n } else { degree } {
             let to = if to_all { k - 1 } else { (n - (degree * rank + k) % n) % n };
-            let slot = self.slot_at(to, &up).filter(|slot| *slot != me.1 && !targets[..found].contains(slot));
+            let slot = self.slot_at(to, &up).filter(|slot| *slot != own_slot && !targets[..found].contains(slot));
             if let Some(slot) = slot {
                 targets[found] = slot;
                 found += 1;
@@ -190,7 +190,7 @@ mod tests {
             let mut targets = [MemberSlot::NONE; DEGREE_MAX];
             let up = |first, last| self.ids.range(first..=last).rev().map(|(id, slot)| (*id, *slot));
             let ranks = self.ranks.as_ref().expect("made with it");
-            let found = ranks.forward_targets((id_of(me), me), degree, &mut targets, up);
+            let found = ranks.forward_targets(id_of(me), me, degree, &mut targets, up);
             targets[..found].to_vec()
         }
 
@@ -293,7 +293,7 @@ mod tests {
             };
             let (ranks, mut targets) = (up.ranks.as_ref().expect("made with it"), [MemberSlot::NONE; DEGREE_MAX]);
             for me in (0..10).map(MemberSlot::new) {
-                ranks.forward_targets((id_of(me), me), 4, &mut targets, |a, b| up.ids.range(a..=b).map(read));
+                ranks.forward_targets(id_of(me), me, 4, &mut targets, |a, b| up.ids.range(a..=b).map(read));
             }
             assert_eq!(targets[..4], up.expected(MemberSlot::new(9), 4));
             reads.get() / 10

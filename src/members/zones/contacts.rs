@@ -208,10 +208,13 @@ impl Members {
 
     /// Begins to check the zone of a member that has not answered a ping which this node sent for another member.
     pub(crate) fn check_zone_after_relay(&mut self, cx: &mut Context, slot: MemberSlot) {
+        if cx.phase() != Phase::Joined {
+            return;
+        }
         let answers = self.zones.get(slot).is_some_and(|zone| zone.reach.answers());
-        if answers && cx.phase() == Phase::Joined && self.zones.is_far(slot) && !self.zones.is_limited(slot) {
+        if answers && self.zones.is_far(slot) && !self.zones.is_limited(slot) {
             self.contact_zone_of(cx, slot);
-        } else if cx.phase() == Phase::Joined && self.zones.is_near_in_large_zone(slot) {
+        } else if self.zones.is_near_in_large_zone(slot) {
             self.probe(cx, slot);
         }
     }

@@ -42,7 +42,7 @@ impl Node {
     /// The report is only evidence, because anybody on the path can forge it. It begins a probe of the member at this
     /// address, or speeds up the probe that is in flight. If the member becomes suspected, the report also shortens the
     /// suspicion timeout.
-    pub(in crate::node) fn on_unreachable(&mut self, to: SocketAddr) {
+    pub(crate) fn on_unreachable(&mut self, to: SocketAddr) {
         let has_addr =
             |slot: &MemberSlot| self.members.table.at(*slot).is_some() && self.members.table.addr(*slot) == to;
         let Some(slot) = self.recent_receivers.slots().find(has_addr) else { return };

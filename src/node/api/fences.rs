@@ -78,7 +78,7 @@ impl Node {
     }
 
     /// Recounts the voters without the usual delay.
-    pub(in crate::node) fn count_voters(&mut self) {
+    pub(crate) fn count_voters(&mut self) {
         self.with_fences(Fences::recount);
     }
 

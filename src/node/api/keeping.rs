@@ -37,7 +37,7 @@ impl Node {
         self.states.keeping.kept()
     }
 
-    pub(in crate::node) fn on_keeping_timer(&mut self) {
+    pub(crate) fn on_keeping_timer(&mut self) {
         let states = &mut self.states;
         let own = OwnLogs { store: &states.store, writers: &states.writers, writes: states.own_writes.count };
         states.keeping.on_timer(&mut self.cx, &self.members, own);

@@ -125,7 +125,7 @@ impl Node {
 
     /// Occasionally tells a member how many event loops this node has, if its datagram had to be passed to another
     /// loop.
-    pub(in crate::node) fn tell_loops(&mut self, sender: &Sender) {
+    pub(crate) fn tell_loops(&mut self, sender: &Sender) {
         if self.cx.is_needed_elsewhere() && sender.slot.is_some() && self.cx.rng.below(TELL_ONE_IN) == 0 {
             // If the answer is dropped, the first event loop just keeps passing datagrams on.
             let _queued = self.cx.answer(*sender, RawLoops::new(self.cx.division.part.count()).into());

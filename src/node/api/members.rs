@@ -134,7 +134,7 @@ impl Node {
     /// Removes a dead member on the operator's command. This works even if the member table has forgotten it, as long
     /// as it is still a [listed voter](Node::seated_voters), is [missing](Node::stranded), or blocks the
     /// [compaction of shared keys](Node::folding).
-    pub(in crate::node) fn on_remove_command(&mut self, id: NodeId) -> Result<(), Refusal> {
+    pub(crate) fn on_remove_command(&mut self, id: NodeId) -> Result<(), Refusal> {
         let is_awaited = self.states.store.has_shared_keys()
             && self.members.absences.since(&self.cx, &self.members.table, id, None).is_some();
         let mut result = self.members.on_remove_command(&mut self.cx, id);
@@ -142,7 +142,8 @@ impl Node {
         // Even if the member is up, another instance with its name may block the compaction of shared keys.
         let is_namesake = result == Err(Refusal::StillAlive) && self.folding().waits_for == Some(id);
         let is_missing = is_forgotten && self.members.missing.is_missing(id);
-        if is_missing || is_awaited && (result.is_ok() || is_forgotten || is_namesake) {
+        let ends_absence = is_awaited && (result.is_ok() || is_forgotten || is_namesake);
+        if is_missing || ends_absence {
             self.members.give_up_absent(&self.cx, id);
             result = result.or(self.states.announce(&mut self.cx, &self.members, Announcement::Removed(id)));
         }

@@ -32,13 +32,15 @@ impl Node {
     ///
     /// To look up many keys, keep the candidates until a member changes, and call [`choose`] with them.
     pub fn candidates(&self, among: Among<'_>) -> impl Iterator<Item = Candidate> {
-        let may_own = move |member: &MemberView<'_>| {
-            member.state.is_up()
-                && !(among.skips_suspects && member.state == State::Suspect)
-                && (!member.is_self || self.cx.phase() == Phase::Joined)
-                && among.tag.is_none_or(|wanted| member.tags().any(|tag| tag == wanted))
-                && self.state(self.cx.now(), member.id, LEAVING.as_bytes()).is_none()
-        };
-        self.members().filter(may_own).map(|member| Candidate::new(member.id, member.zone))
+        let candidates = self.members().filter(move |member| self.may_own(member, among));
+        candidates.map(|member| Candidate::new(member.id, member.zone))
+    }
+
+    fn may_own(&self, member: &MemberView<'_>, among: Among<'_>) -> bool {
+        member.state.is_up()
+            && !(among.skips_suspects && member.state == State::Suspect)
+            && (!member.is_self || self.cx.phase() == Phase::Joined)
+            && among.tag.is_none_or(|wanted| member.tags().any(|tag| tag == wanted))
+            && self.state(self.cx.now(), member.id, LEAVING.as_bytes()).is_none()
     }
 }

@@ -32,7 +32,7 @@ impl Removal {
 
 impl Node {
     /// Removes the dead members of a zone or, with `None`, all missing members. Returns their number.
-    pub(in crate::node) fn remove_at_once(&mut self, now: Instant, zone: Option<&str>) -> Result<u32, Refusal> {
+    pub(crate) fn remove_at_once(&mut self, now: Instant, zone: Option<&str>) -> Result<u32, Refusal> {
         let mut removal = Removal::NEW;
         loop {
             if let Some(removed) = self.continue_removal(now, zone, &mut removal)? {
@@ -51,6 +51,13 @@ impl Node {
             || fences.as_ref().is_some_and(|fences| fences.has_forgotten_voters(members))
     }
 
+    /// Returns the state of the member at a slot, if there is one and it is in the zone. `None` stands for any zone.
+    fn state_in_zone(&self, slot: MemberSlot, zone: Option<&str>) -> Option<State> {
+        self.members.table.at(slot)?;
+        let is_there = zone.is_none_or(|zone| !zone.is_empty() && self.members.table.texts(slot).1 == zone);
+        is_there.then(|| self.members.shown_state(slot))
+    }
+
     /// Takes a step of [`Node::remove_at_once`]. Returns the result after the last one.
     pub(crate) fn continue_removal(
         &mut self,
@@ -63,10 +70,6 @@ impl Node {
         let (Removal::Checking { next, .. } | Removal::Removing { next, .. }) = *removal;
         let (slots, next) = ((next..next + SLOTS_IN_STEP).map(MemberSlot::new), next + SLOTS_IN_STEP);
         let is_last = next >= self.members.table.end();
-        let state = |Self { members, .. }: &Self, slot: MemberSlot| {
-            let is_there = |zone: &str| !zone.is_empty() && members.table.texts(slot).1 == zone;
-            (members.table.at(slot).is_some() && zone.is_none_or(is_there)).then(|| members.shown_state(slot))
-        };
         *removal = match *removal {
             Removal::Checking { .. } if zone.is_none() => {
                 if self.members.suspicions.len() > 0 || self.cut_off.reached().is_some() {
@@ -79,7 +82,7 @@ impl Node {
                 Removal::Removing { next: 0, removed: 0 }
             }
             Removal::Checking { has_members, .. } => {
-                match slots.filter_map(|slot| state(self, slot)).map(State::is_up).max() {
+                match slots.filter_map(|slot| self.state_in_zone(slot, zone)).map(State::is_up).max() {
                     Some(true) => return Err(Refusal::StillAlive),
                     None if is_last && !has_members => return Err(Refusal::UnknownMember),
                     _ if is_last => Removal::Removing { next: 0, removed: 0 },
@@ -88,7 +91,7 @@ impl Node {
             }
             Removal::Removing { mut removed, .. } => {
                 for slot in slots {
-                    if state(self, slot) == Some(State::Dead) {
+                    if self.state_in_zone(slot, zone) == Some(State::Dead) {
                         self.members.remove(&mut self.cx, slot);
                         self.report_changes();
                         removed += 1;

@@ -40,7 +40,7 @@ impl Node {
     }
 
     /// Makes a node that has just been restored forget the keys that its snapshot shows as removed.
-    pub(in crate::node) fn forget_removed_keys(&mut self) -> Result<(), RestoreError> {
+    pub(crate) fn forget_removed_keys(&mut self) -> Result<(), RestoreError> {
         let Some(sealing) = self.sealing() else { return Ok(()) };
         let key = sealing.keys().first().id();
         let kept = self.without_removed_keys(sealing).ok_or(RestoreError::KeyRemoved { key })?;

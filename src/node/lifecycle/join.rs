@@ -314,7 +314,8 @@ impl Node {
         let table = &self.members.table;
         let is_taken =
             table.find(sender.id).is_some_and(|slot| table.get(slot).state.is_up() && table.addr(slot) != sender.addr);
-        if raw.cursor.get() == 0 && sender.slot.is_none() && !is_taken && self.states.store.has_shared_keys() {
+        let begins_to_join = raw.cursor.get() == 0 && sender.slot.is_none();
+        if begins_to_join && !is_taken && self.states.store.has_shared_keys() {
             self.members.absences.note_joiner(&self.cx, sender.id, sender.boot, sender.addr);
         }
         Ok(())

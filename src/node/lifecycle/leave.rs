@@ -6,7 +6,7 @@ use crate::context::Timer;
 use crate::events::{Event, Notice};
 use crate::fences::Fences;
 use crate::life::handover::{Answers, Handing, Handover, KeyHandover};
-use crate::members::join::targets::TargetKind;
+use crate::members::join::targets::{Answer, TargetKind};
 use crate::members::messages::keys_kept;
 use crate::node::Node;
 use crate::state::join::peer_check::Scope;
@@ -128,14 +128,14 @@ impl Node {
     fn answers_since(&self, keys: &KeyHandover) -> (Answers, Option<MemberSlot>) {
         let (members, mut answers, mut unchecked) = (&self.members, Answers::default(), None);
         for target in members.join.targets.iter() {
-            match target.answer.filter(|(id, at, _)| *at >= keys.began_at() && *id != self.cx.me.id) {
+            match target.answer.filter(|answer| answer.at >= keys.began_at() && answer.id != self.cx.me.id) {
                 None => {
                     answers.has_silent |= target.wanted;
                     answers.has_silent_seed |= target.wanted && target.kind == TargetKind::Seed;
                 }
-                Some((_, _, SeedStatus::Joining)) => answers.is_joining = true,
+                Some(Answer { status: SeedStatus::Joining, .. }) => answers.is_joining = true,
                 Some(_) if target.wanted => answers.is_merging = true,
-                Some((id, ..)) => {
+                Some(Answer { id, .. }) => {
                     let is_wanted =
                         |slot: &MemberSlot| members.roster.is_up(*slot) && keys.wants(members.table.get(*slot).boot);
                     unchecked = unchecked.or_else(|| members.table.find(id).filter(is_wanted));

@@ -7,6 +7,7 @@
 //! field to [`Facts`] that changes with it. To learn that it is on disk, take a ticket from `States::request_snapshot`.
 
 mod majority;
+mod origin;
 mod restore;
 pub(crate) mod write;
 
@@ -124,7 +125,7 @@ pub(crate) struct Snapshots {
     /// The id of the encryption key that was configured for sending when the node started.
     configured_key: Option<KeyId>,
     /// `None` unless the node has restored keys.
-    origin: Option<restore::Origin>,
+    origin: Option<origin::Origin>,
     status: SnapshotStatus,
 }
 

@@ -28,7 +28,8 @@ impl Node {
         let is_alone = self.members.roster.up_len() + self.members.roster.dead_len() == 0;
         let has_data = self.rumors.has_rumors_to_send() || self.states.gossip.has_any(&self.cx);
         let (idle, asks) = (!self.members.gossip.has_round_updates() && !has_data, self.states.gossip.pulls(&self.cx));
-        if idle && !asks || is_alone || !self.cx.is_member() {
+        let has_work = !idle || asks;
+        if !has_work || is_alone || !self.cx.is_member() {
             return;
         }
         self.cx.counters.rounds += 1;
