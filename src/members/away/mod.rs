@@ -1,4 +1,4 @@
-//! Remembers the members that are not up, and that the member table does not show or will soon forget.
+//! Remembers the members that are away, beyond what the member table knows of them.
 //!
 //! Three questions are asked about such a member. Each has a table, because the answers end for different reasons:
 //!
@@ -11,8 +11,10 @@
 //! In one table, the many names that have left would displace those that a majority or a fold depends on. A member can also
 //! be missing while the table lists it, and absent while another process has its name.
 //!
-//! A member that is away gets hellos from [`reconnect`](super::repair::reconnect), at a low rate and for ever. Only a restored
-//! node is in a hurry: it [searches](super::join::recall) for all its members at once, before it is a member itself.
+//! Dead members, forgotten members and seeds share one schedule of hellos, which is slow and never ends
+//! (`repair/reconnect.rs`). Two cases cannot wait for their turn in it. A member that has just gone may restart and found a
+//! cluster within a second, so the others greet it. A restored node is no member yet, and searches for all of its recalled
+//! members at once (`join/recall.rs`).
 
 pub(crate) mod absences;
 pub(crate) mod former;
