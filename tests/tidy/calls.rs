@@ -18,7 +18,7 @@ struct Counts {
 
 /// The upper bounds. If a count would exceed one, give the new code a struct of its own.
 const COMPONENTS: [(&str, Counts); 3] = [
-    ("Members", Counts { methods: 269, calls_between_folders: 195, files_in_circle: 14 }),
+    ("Members", Counts { methods: 268, calls_between_folders: 193, files_in_circle: 14 }),
     ("States", Counts { methods: 196, calls_between_folders: 177, files_in_circle: 15 }),
     ("Rumors", Counts { methods: 159, calls_between_folders: 56, files_in_circle: 13 }),
 ];

@@ -41,6 +41,19 @@ impl Members {
         self.missing.remove_all(at);
     }
 
+    /// Removes the record of a former member that has just got a slot in the table.
+    pub(super) fn note_entered(&mut self, slot: MemberSlot) {
+        let member = self.table.get(slot);
+        if let Some(recalled) = self.former.recalled(member.id) {
+            let is_same_process = recalled.boot == member.boot;
+            self.join.recall.note_member(is_same_process, member.state);
+            if is_same_process && member.state.is_up() {
+                self.absences.forget_recalled();
+            }
+        }
+        self.former.remove(member.id);
+    }
+
     /// Updates the missing members after the entry at `slot` has changed.
     pub(super) fn note_presence(&mut self, cx: &Context, slot: MemberSlot, was_reachable: bool) {
         let member = self.table.get(slot);

@@ -13,7 +13,6 @@ pub(crate) mod walk;
 
 use core::net::SocketAddr;
 
-use crate::bounded::MemberSlot;
 use crate::config::Params;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::events::{Capacity, Event, JoinRefusal, Notice};
@@ -133,19 +132,6 @@ impl Members {
     pub(crate) fn begin_recall(&mut self, cx: &Context, stored: Vec<Known>) {
         self.join.recall = Recall::restored(&stored, self.join.names.predecessors.clone());
         self.former = FormerMembers::restored(cx.params.limits.book, cx.me.id, stored);
-    }
-
-    /// Removes the record of a former member that has just got a slot in the table.
-    pub(super) fn note_entered(&mut self, slot: MemberSlot) {
-        let member = self.table.get(slot);
-        if let Some(recalled) = self.former.recalled(member.id) {
-            let is_same_process = recalled.boot == member.boot;
-            self.join.recall.note_member(is_same_process, member.state);
-            if is_same_process && member.state.is_up() {
-                self.absences.forget_recalled();
-            }
-        }
-        self.former.remove(member.id);
     }
 
     /// Restarts the rounds of hellos to recalled members, because this node begins to join or has become a member.

@@ -78,7 +78,7 @@ impl Recall {
     }
 
     /// Notes that a recalled member has entered the table in this state, as the process in the snapshot or as another one.
-    pub(super) fn note_member(&mut self, is_same_process: bool, state: State) {
+    pub(crate) fn note_member(&mut self, is_same_process: bool, state: State) {
         self.is_confirmed |= is_same_process;
         if state.is_up() {
             self.met = self.met.max(if is_same_process { Acquaintance::Process } else { Acquaintance::Name });
