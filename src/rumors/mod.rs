@@ -117,7 +117,7 @@ pub(crate) struct Rumors {
     /// How many rumors this node had published at earlier times.
     history: OwnHistory,
     pub confirmed: Confirmed,
-    pub pacing: publish::pacing::Pacing,
+    pacing: publish::pacing::Pacing,
     /// Until this time, an answer may still count a lost rumor as published before the join.
     pub join_is_blurred_until: Instant,
     /// The slots of the origins whose digests are sent in gossip rounds.

@@ -5,6 +5,7 @@ mod alone;
 mod before_join;
 mod busy;
 mod ends;
+mod floods;
 mod histories;
 mod leaving;
 mod lost;

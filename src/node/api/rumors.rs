@@ -23,10 +23,7 @@ impl Node {
     #[cfg(feature = "net")]
     pub(crate) fn pace_rumor(&mut self, now: crate::Instant) -> Option<crate::Instant> {
         self.set_now(now);
-        let last = self.rumors.published?;
-        let origin = self.rumors.origins.find(last.origin, last.boot)?;
-        let own = crate::rumors::publish::pacing::OwnStream { store: &self.rumors.store, origin, last: last.sequence };
-        self.rumors.pacing.pace(&mut self.cx, &self.members, own)
+        self.rumors.pace(&mut self.cx, &self.members)
     }
 
     /// Lets the other members learn of the last rumor of this node, which has begun to leave. `queued` further rumors wait

@@ -10,8 +10,10 @@ use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::Limits;
 use crate::context::{Context, Message};
 use crate::members::Members;
+use crate::rumors::Rumors;
+use crate::rumors::spread::has_fixed_links;
 use crate::rumors::store::RumorStore;
-use crate::types::{Class, Instant, Span};
+use crate::types::{Instant, Span};
 use crate::wire::{Digest, RawRumor};
 
 /// In a larger cluster, the followers are a random sample.
@@ -58,8 +60,10 @@ impl OwnStream<'_> {
         u64::from((capacity * 5 / 16).min(limits.rumor_window))
     }
 
-    fn is_urgent(self) -> bool {
-        self.store.find(self.origin, self.last).is_none_or(|index| self.store.get(index).class == Class::Urgent)
+    /// Whether the stream travels along a tree, and not in gossip rounds.
+    fn is_pushed(self, cx: &Context) -> bool {
+        let last = self.store.find(self.origin, self.last);
+        last.is_none_or(|index| has_fixed_links(cx, self.store.get(index).class, true))
     }
 
     fn mean_len(self) -> u32 {
@@ -116,11 +120,11 @@ impl Default for Congestion {
 impl Congestion {
     /// Halves the window at congestion. Otherwise raises it, quickly until the first congestion. It never exceeds `max`.
     /// `copies` is the number of streams times that of their receivers. A wait that is longer than `timeout` is congestion.
-    fn step(&mut self, own: OwnStream<'_>, timeout: Span, copies: u64, max: u64) {
+    fn step(&mut self, cx: &Context, own: OwnStream<'_>, timeout: Span, copies: u64, max: u64) {
         let (has_gap, waited_from) = (core::mem::take(&mut self.has_gap), self.waited_from.take());
         let least_bytes = (BYTES_UNDER_WAY_MIN / copies.max(1)).clamp(LEAST_WINDOW.0, LEAST_WINDOW.1);
         let min = least_bytes.div_ceil(u64::from(own.mean_len()) + size_of::<RawRumor>() as u64);
-        if !own.is_urgent() {
+        if !own.is_pushed(cx) {
             // Gossip rounds are slow and keep no order, so waits and gaps say nothing.
             self.window = max;
         } else if waited_from.is_some_and(|at| has_gap || self.waited_until.since(at) > timeout) {
@@ -129,6 +133,21 @@ impl Congestion {
             self.window += self.window.div_ceil(if self.shrunk_at == 0 { 8 } else { 16 });
         }
         self.window = self.window.max(min).min(max);
+    }
+}
+
+impl Rumors {
+    /// Must precede each publication of a stream. If it has to wait for a follower, returns the time at which to try
+    /// again, unless a datagram arrives earlier.
+    pub(crate) fn pace(&mut self, cx: &mut Context, members: &Members) -> Option<Instant> {
+        let last = self.published?;
+        let origin = self.origins.find(last.origin, last.boot)?;
+        let waits_until = self.pacing.pace(cx, members, OwnStream { store: &self.store, origin, last: last.sequence });
+        if self.pacing.polled_at == cx.now() {
+            // The collected rumors precede the poll. A wait for their gossip round would look like congestion.
+            self.push_collected();
+        }
+        waits_until
     }
 }
 
@@ -153,9 +172,8 @@ impl Pacing {
         follower.complete = if is_too_late { u64::MAX } else { digest.complete };
     }
 
-    /// Must precede each publication of a stream. If it has to wait for a follower, returns the time
-    /// at which to try again, unless a datagram arrives earlier.
-    pub(crate) fn pace(&mut self, cx: &mut Context, members: &Members, own: OwnStream<'_>) -> Option<Instant> {
+    /// Polls the followers if that is due. If the next rumor has to wait for one, returns the time of the next poll.
+    fn pace(&mut self, cx: &mut Context, members: &Members, own: OwnStream<'_>) -> Option<Instant> {
         let (now, interval) = (cx.now(), cx.params.gossip_interval);
         let published = own.last.saturating_sub(self.polled_after.0);
         if published > self.congestion.window / POLLS_PER_WINDOW {
@@ -164,7 +182,7 @@ impl Pacing {
             self.choose_followers(cx, members);
             let copies = self.streams * u64::from(members.roster.up_len());
             let timeout = self.timeout(cx, members);
-            self.congestion.step(own, timeout, copies, own.window(&cx.params.limits).div_ceil(self.streams));
+            self.congestion.step(cx, own, timeout, copies, own.window(&cx.params.limits).div_ceil(self.streams));
             self.polled_after = (own.last, cx.counters.rumors_new);
             self.poll(cx, members, own, |_, _| true);
         }

@@ -173,7 +173,8 @@ impl Rumors {
     /// Queues each rumor for eager push or gossip rounds, as needed. `first` is the store index of the first rumor.
     fn spread_run(&mut self, cx: &mut Context, members: &Members, first: u32, run: &Run<'_>, routes: RouteHints) {
         let indexes = first..first + run.rumors.len() as u32;
-        let are_all_pushed = !routes.may_end_here && has_fixed_links(cx, run.class, routes.outside_streams == 0);
+        let have_one_route = !routes.may_end_here && has_fixed_links(cx, run.class, routes.outside_streams == 0);
+        let are_all_pushed = have_one_route && self.push_queue.admits(run.class);
         if are_all_pushed && self.push_queue.push_all(indexes.clone()) {
             self.push_now = true;
         } else {

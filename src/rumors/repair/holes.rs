@@ -1,4 +1,4 @@
-//! Requests the rumors that are missing from an urgent stream within round trips.
+//! Requests the rumors that are missing from a stream within round trips.
 //!
 //! A stream has one path to each member, so each lost datagram leaves a *hole*: successive sequence numbers that a
 //! later rumor or a digest shows. Each hole has timers of its own, so it does not wait for the answer about another.
@@ -14,9 +14,10 @@ use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
 use crate::rumors::origins::Origins;
+use crate::rumors::spread::has_fixed_links;
 use crate::rumors::spread::tails::quiet_time;
 use crate::rumors::store::RumorStore;
-use crate::types::{Class, Instant, Span};
+use crate::types::{Instant, Span};
 
 /// The maximum number of holes that are tracked, in all streams together.
 const HOLES_MAX: usize = 32;
@@ -92,11 +93,11 @@ pub(crate) struct Streams<'a> {
 }
 
 impl Streams<'_> {
-    /// Whether an origin publishes steadily, and its last rumor before the first gap is urgent.
-    fn is_urgent(&self, origin: OriginSlot) -> bool {
+    /// Whether an origin publishes steadily, and its last rumor before the first gap has travelled along the tree.
+    fn is_pushed(&self, cx: &Context, origin: OriginSlot) -> bool {
         let record = self.origins.get(origin);
-        let is_urgent = |index| self.store.get(index).class == Class::Urgent;
-        record.links.is_stream() && self.store.find(origin, record.window.complete()).is_some_and(is_urgent)
+        let is_pushed = |index| has_fixed_links(cx, self.store.get(index).class, true);
+        record.links.is_stream() && self.store.find(origin, record.window.complete()).is_some_and(is_pushed)
     }
 
     /// Returns the round-trip time to a member. Until that is measured, the time to the stream's parent stands in.
@@ -184,12 +185,12 @@ impl Holes {
         self.note_hole(cx, streams, Sighting { origin, witness: sender, after, last, patience });
     }
 
-    /// Notes a hole. Does nothing unless its rumors belong to an urgent stream and the witness is near.
+    /// Notes a hole. Does nothing unless its rumors belong to a stream and the witness is near.
     fn note_hole(&mut self, cx: &mut Context, streams: Streams<'_>, sighting: Sighting) {
         let Sighting { origin, witness, after, last, patience } = sighting;
         let Some(witness) = witness.filter(|slot| can_ask(streams.members, *slot)) else { return };
         let is_small = last - after <= HOLE_LEN_MAX && self.budget.covers(streams.arrived, last - after);
-        if !is_small || !cx.params.rumor_digests || !streams.is_urgent(origin) {
+        if !is_small || !cx.params.rumor_digests || !streams.is_pushed(cx, origin) {
             return;
         }
         let round_trip = streams.round_trip(cx, origin, witness);

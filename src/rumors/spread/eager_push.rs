@@ -129,8 +129,8 @@ impl Rumors {
         queue.is_empty() || !self.push_now && !queue.has_batch() && queue.waiting().len() < COLLECTED_MAX
     }
 
-    /// Forwards the rumors that were collected for this gossip round.
-    pub(super) fn push_collected(&mut self) {
+    /// Forwards the rumors that were collected for the next gossip round.
+    pub(crate) fn push_collected(&mut self) {
         self.push_now |= !self.push_queue.is_empty();
     }
 

@@ -174,17 +174,13 @@ impl Rumors {
 
     /// Notes a received duplicate. If it is an urgent rumor in the gossip queue, it counts as one of this node's sends.
     pub(crate) fn note_duplicate(&mut self, cx: &mut Context, origin: OriginSlot, sequence: u64, class: Class) {
-        if self.gossip_queue.waiting(Class::Urgent as usize) > 0 && class == Class::Urgent {
-            self.count_as_sent(cx, origin, sequence);
+        if class != Class::Urgent || self.gossip_queue.waiting(class as usize) == 0 {
+            return;
         }
-    }
-
-    fn count_as_sent(&mut self, cx: &Context, origin: OriginSlot, sequence: u64) {
-        let class = Class::Urgent as usize;
         let Some(index) = self.store.find(origin, sequence) else { return };
         match self.gossip_queue.status(index) {
             Some((_, times)) if times + 1 >= cx.params.fanout as u32 => self.gossip_queue.remove(index),
-            Some((_, times)) => self.gossip_queue.put(index, class, times + 1),
+            Some((_, times)) => self.gossip_queue.put(index, class as usize, times + 1),
             None => {}
         }
     }

@@ -20,13 +20,11 @@ const EARLY_ROUND_PART: u32 = 4;
 
 /// Whether a rumor is forwarded by eager push to fixed peers, instead of to random peers in gossip rounds.
 ///
-/// This holds for urgent rumors. It also holds for normal rumors of a [stream](crate::rumors#terms), to save copies,
-/// unless the configured stopping rule uses feedback. The origin first batches those for a gossip interval.
+/// This holds for urgent rumors. It also holds for all rumors of a [stream](crate::rumors#terms), which saves copies and
+/// keeps them in order for flow control, unless the configured stopping rule uses feedback. The origin first batches those
+/// that are not urgent, for up to a gossip interval.
 pub(super) fn has_fixed_links(cx: &Context, class: Class, is_stream: bool) -> bool {
-    if class == Class::Urgent {
-        return true;
-    }
-    class == Class::Normal && is_stream && !cx.params.rumor_rule.feedback
+    class == Class::Urgent || is_stream && !cx.params.rumor_rule.feedback
 }
 
 /// How this node forwards a new rumor.
@@ -112,7 +110,7 @@ impl Rumors {
         debug_assert!(self.gossip_queue.status(index).is_none(), "an evicted rumor has left the queue");
         let is_pushed = match route {
             Route::EndsHere => true,
-            Route::FixedLinks => self.push_queue.push(index),
+            Route::FixedLinks => self.push_queue.admits(class) && self.push_queue.push(index),
             Route::GossipRounds => false,
         };
         if !is_pushed {

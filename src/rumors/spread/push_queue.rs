@@ -10,7 +10,7 @@ use arrayvec::ArrayVec;
 use crate::bounded::{MemberSlot, boxed_slice};
 use crate::config::DEGREE_MAX;
 use crate::rumors::origins::LINKS_MAX;
-use crate::types::Instant;
+use crate::types::{Class, Instant};
 
 /// The maximum number of peers that get one batch.
 const PEERS_MAX: usize = DEGREE_MAX + LINKS_MAX + BRIDGES_MAX;
@@ -79,6 +79,13 @@ impl PushQueue {
     #[must_use]
     pub const fn memory_bytes(rumors: usize) -> usize {
         2 * rumors * size_of::<u32>() + BatchHead::MEMORY_BYTES
+    }
+
+    /// Whether a rumor of this class may be added. The queue keeps its order, so bulk rumors stay out while a batch is
+    /// unfinished, as at a rate limit. They wait for gossip rounds, where the other classes come first.
+    #[must_use]
+    pub fn admits(&self, class: Class) -> bool {
+        class != Class::Bulk || !self.has_batch()
     }
 
     /// Adds a rumor, given by its index in the store. Returns `false` if there is no room.
