@@ -1,5 +1,4 @@
-//! Decides when a node sends the next request for the missing rumors of an origin, and when it gives them up before the
-//! retention time is over.
+//! Decides when a node repeats a request for missing rumors, and when it gives them up before the retention time is over.
 //!
 //! A request can fail in two ways. If no answer comes, the network or the member may be overloaded, so the wait before
 //! the next request doubles. If the member answers without the first missing rumor (a *refusal*), the network works,
@@ -25,13 +24,16 @@ const DOUBLINGS_MAX: u8 = 9;
 pub struct Waits {
     /// The wait after the first request.
     pub first: Span,
+    /// The number of further requests with this wait, before it begins to double.
+    pub repeats: u8,
     /// The time that an answer of this member takes, or zero if it is not known.
     pub round_trip: Span,
     /// The longest wait, however many requests have failed.
     pub longest: Span,
 }
 
-/// The retry state for the missing rumors of one origin. It is reset when the first missing rumor changes.
+/// The retry state for missing rumors. Each hole in a stream has one. So does each origin, for all of its missing rumors;
+/// that one is reset when the first of them changes.
 ///
 /// A request goes either to a member that this node chooses when the retry timer expires, or to the sender of an
 /// *offer*: a digest that shows some of the missing rumors.
@@ -54,6 +56,12 @@ pub struct RumorRequests {
 }
 
 impl RumorRequests {
+    /// Returns the state before the first request, which is due at this time.
+    #[must_use]
+    pub fn first_at(due: Instant) -> Self {
+        Self { due, ..Self::default() }
+    }
+
     /// Whether there was no request since the first missing rumor last changed.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
@@ -131,7 +139,7 @@ impl RumorRequests {
     fn wait(&self, waits: Waits) -> Span {
         let early = self.refusals.min(REFUSALS_ENOUGH);
         let for_refusals = early / REFUSALS_PER_DOUBLING + (self.refusals - early) / LATE_REFUSALS_PER_DOUBLING;
-        let doublings = self.unanswered.saturating_add(for_refusals);
+        let doublings = self.unanswered.saturating_add(for_refusals).saturating_sub(waits.repeats);
         (waits.first * (1 << doublings.min(DOUBLINGS_MAX))).min(waits.longest)
     }
 }
@@ -209,7 +217,8 @@ impl LossReports {
 mod tests {
     use super::*;
 
-    const WAITS: Waits = Waits { first: Span::millis(25), round_trip: Span::ZERO, longest: Span::millis(1_000) };
+    const WAITS: Waits =
+        Waits { first: Span::millis(25), repeats: 0, round_trip: Span::ZERO, longest: Span::millis(1_000) };
     const MEMBER: Option<MemberSlot> = Some(MemberSlot::new(7));
 
     /// Sends one request for each element as soon as it is due. The request is refused at once if the element is

@@ -13,7 +13,7 @@ use super::RUNS_MAX;
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
-use crate::rumors::origins::Origins;
+use crate::rumors::origins::{Cause, Origins, RumorRequests, Waits};
 use crate::rumors::spread::has_fixed_links;
 use crate::rumors::spread::tails::quiet_time;
 use crate::rumors::store::RumorStore;
@@ -23,8 +23,8 @@ use crate::types::{Instant, Span};
 const HOLES_MAX: usize = 32;
 /// The maximum number of rumors in a hole.
 const HOLE_LEN_MAX: u64 = RUNS_MAX as u64 * 64;
-/// The wait after each request for a hole, in timeouts.
-const WAITS: [u32; 4] = [1, 1, 2, 4];
+/// The maximum number of requests for a hole.
+const REQUESTS_MAX: u8 = 4;
 /// While a stream keeps arriving, a hole from the digest of another member than the parent waits up to this many timeouts.
 /// That member is usually just nearer to the origin. Requests would graft many links to it, and overload it.
 const PATIENCE: u8 = 16;
@@ -47,38 +47,30 @@ struct Hole {
     last: u64,
     /// How many more times the first request is put off, because the stream keeps arriving.
     patience: u8,
-    /// The number of requests so far.
-    requests: u8,
-    /// The time of the next request.
-    due: Instant,
-}
-
-/// The beginning of a [`Hole`]: `witness` has shown that the rumors after `after` exist, up to `last`.
-#[derive(Clone, Copy)]
-struct Sighting {
-    origin: OriginSlot,
-    witness: Option<MemberSlot>,
-    after: u64,
-    last: u64,
-    patience: u8,
+    requests: RumorRequests,
 }
 
 impl Hole {
+    /// Returns the rumors `after + 1..=last` as a hole that has not been requested.
+    fn new(origin: OriginSlot, witness: MemberSlot, after: u64, last: u64) -> Self {
+        Self { origin, witness, after, last, patience: 0, requests: RumorRequests::default() }
+    }
+
     /// Returns the hole with a later request, if the last rumor of its stream has arrived less than `pause` ago.
     fn postponed(self, now: Instant, last_arrival: Instant, pause: Span) -> Option<Self> {
-        let due = last_arrival + pause;
-        (self.patience > 0 && now < due).then(|| Self { patience: self.patience - 1, due, ..self })
+        let requests = RumorRequests::first_at(last_arrival + pause);
+        (self.patience > 0 && now < requests.due()).then(|| Self { patience: self.patience - 1, requests, ..self })
     }
 
     fn may_request(self) -> bool {
-        usize::from(self.requests) < WAITS.len()
+        self.requests.turn() < REQUESTS_MAX
     }
 
-    /// Returns the hole after a request, whose answer may take `timeout`.
-    fn requested(self, now: Instant, timeout: Span) -> Self {
-        debug_assert!(self.may_request());
-        let due = now + timeout * WAITS[usize::from(self.requests)];
-        Self { patience: 0, requests: self.requests + 1, due, ..self }
+    /// Returns the hole after a request to the member at `slot`, whose answer may take `timeout`.
+    fn requested(mut self, now: Instant, slot: MemberSlot, timeout: Span) -> Self {
+        let waits = Waits { first: timeout, repeats: 1, round_trip: timeout, longest: timeout * 4 };
+        self.requests.note_request(now, Some(slot), self.last, Cause::Timer, waits);
+        Self { patience: 0, ..self }
     }
 }
 
@@ -165,8 +157,10 @@ impl Holes {
     ) {
         let (window, bits) = (&streams.origins.get(origin).window, streams.origins.bits(origin));
         let arrived = (0..sequence).rev().take(HOLE_LEN_MAX as usize + 1).find(|n| window.has(bits, *n));
-        if let Some(after) = arrived.filter(|after| after + 1 < sequence) {
-            self.note_hole(cx, streams, Sighting { origin, witness: sender, after, last: sequence - 1, patience: 0 });
+        if let Some(after) = arrived.filter(|after| after + 1 < sequence)
+            && let Some(witness) = sender
+        {
+            self.note_hole(cx, streams, Hole::new(origin, witness, after, sequence - 1));
         }
     }
 
@@ -179,25 +173,27 @@ impl Holes {
         sender: Option<MemberSlot>,
         last: u64,
     ) {
+        let Some(witness) = sender else { return };
         let record = streams.origins.get(origin);
         let patience = if record.links.parent() == sender { 0 } else { PATIENCE };
-        let after = record.window.highest();
-        self.note_hole(cx, streams, Sighting { origin, witness: sender, after, last, patience });
+        self.note_hole(cx, streams, Hole { patience, ..Hole::new(origin, witness, record.window.highest(), last) });
     }
 
     /// Notes a hole. Does nothing unless its rumors belong to a stream and the witness is near.
-    fn note_hole(&mut self, cx: &mut Context, streams: Streams<'_>, sighting: Sighting) {
-        let Sighting { origin, witness, after, last, patience } = sighting;
-        let Some(witness) = witness.filter(|slot| can_ask(streams.members, *slot)) else { return };
+    fn note_hole(&mut self, cx: &mut Context, streams: Streams<'_>, hole: Hole) {
+        let Hole { origin, witness, after, last, .. } = hole;
+        if !cx.params.rumor_digests || !can_ask(streams.members, witness) {
+            return;
+        }
         let is_small = last - after <= HOLE_LEN_MAX && self.budget.covers(streams.arrived, last - after);
-        if !is_small || !cx.params.rumor_digests || !streams.is_pushed(cx, origin) {
+        if !is_small || !streams.is_pushed(cx, origin) {
             return;
         }
         let round_trip = streams.round_trip(cx, origin, witness);
         let is_parent = streams.origins.get(origin).links.parent() == Some(witness);
         // Datagrams of the parent can only overtake each other.
         let due = cx.now() + if is_parent { round_trip / 8 } else { round_trip };
-        if self.list.try_push(Hole { origin, witness, after, last, patience, requests: 0, due }).is_ok() {
+        if self.list.try_push(Hole { requests: RumorRequests::first_at(due), ..hole }).is_ok() {
             cx.arm_earlier(Timer::StreamHoles, due);
         }
     }
@@ -206,12 +202,12 @@ impl Holes {
     pub fn on_timer(&mut self, cx: &mut Context, streams: Streams<'_>) {
         let mut at = 0;
         while let Some(&hole) = self.list.get(at) {
-            match if hole.due <= cx.now() { self.request_hole(cx, streams, hole) } else { Some(hole) } {
+            match if hole.requests.due() <= cx.now() { self.request_hole(cx, streams, hole) } else { Some(hole) } {
                 Some(hole) => (self.list[at], at) = (hole, at + 1),
                 None => drop(self.list.remove(at)),
             }
         }
-        if let Some(due) = self.list.iter().map(|hole| hole.due).min() {
+        if let Some(due) = self.list.iter().map(|hole| hole.requests.due()).min() {
             cx.arm(Timer::StreamHoles, due);
         }
     }
@@ -224,7 +220,8 @@ impl Holes {
         let groups: ArrayVec<(u64, u64), RUNS_MAX> =
             record.window.missing_groups(streams.origins.bits(origin), after, last).collect();
         let missing: u64 = groups.iter().map(|(_, which)| u64::from(which.count_ones())).sum();
-        if missing == 0 || !hole.may_request() || !can_ask(streams.members, witness) {
+        let is_hopeless = !hole.may_request() || !can_ask(streams.members, witness);
+        if missing == 0 || is_hopeless {
             return None;
         }
         if let Some(later) = hole.postponed(cx.now(), record.last_arrival, streams.timeout(cx, origin, witness)) {
@@ -234,13 +231,13 @@ impl Holes {
             return None;
         }
         let parent = record.links.parent().filter(|slot| can_ask(streams.members, *slot));
-        let slot = if requests % 2 == 1 { parent.unwrap_or(witness) } else { witness };
+        let slot = if requests.turn() % 2 == 1 { parent.unwrap_or(witness) } else { witness };
         for (base, which) in groups {
             cx.push(streams.members.table.outgoing(slot, Message::StreamWants { origin, base, which }));
         }
         self.budget.take(streams.arrived, missing);
         cx.counters.rumors_asked += 1;
-        Some(hole.requested(cx.now(), streams.timeout(cx, origin, slot)))
+        Some(hole.requested(cx.now(), slot, streams.timeout(cx, origin, slot)))
     }
 }
 
@@ -258,8 +255,7 @@ mod tests {
     }
 
     fn hole(patience: u8) -> Hole {
-        let (origin, witness) = (OriginSlot::new(0), MemberSlot::new(1));
-        Hole { origin, witness, after: 1, last: 2, patience, requests: 0, due: at(0) }
+        Hole { patience, ..Hole::new(OriginSlot::new(0), MemberSlot::new(1), 1, 2) }
     }
 
     #[test]
@@ -270,14 +266,16 @@ mod tests {
             (0, 14, None, "the patience is used up"),
         ] {
             let later = hole(patience).postponed(at(now), at(10), Span::millis(5));
-            assert_eq!(later.map(|hole| (hole.patience, hole.due)), expected, "{reason}");
+            assert_eq!(later.map(|hole| (hole.patience, hole.requests.due())), expected, "{reason}");
         }
     }
 
     #[test]
     fn a_hole_is_requested_four_times_with_backoff() {
-        let next = |hole: &Hole| hole.may_request().then(|| hole.requested(hole.due, Span::millis(1)));
-        let dues: Vec<_> = core::iter::successors(Some(hole(PATIENCE)), next).map(|hole| hole.due).collect();
+        let next = |hole: &Hole| {
+            hole.may_request().then(|| hole.requested(hole.requests.due(), hole.witness, Span::millis(1)))
+        };
+        let dues: Vec<_> = core::iter::successors(Some(hole(PATIENCE)), next).map(|hole| hole.requests.due()).collect();
         assert_eq!(dues, [0, 1, 2, 4, 8].map(at));
     }
 

@@ -80,5 +80,5 @@ fn waits_for(cx: &Context, members: &Members, slot: Option<MemberSlot>) -> Waits
         };
         members.table.contact(slot).rtt.timeout(Span::ZERO, prior, cx.params.ack_ceiling)
     });
-    Waits { first, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
+    Waits { first, repeats: 0, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
 }
