@@ -228,7 +228,8 @@ impl Averaging {
         for at in 0..LINKS {
             let Some(link) = self.averages.link(at) else { continue };
             let is_same = members.table.at(link.slot).is_some_and(|member| member.boot == link.boot);
-            if !is_same || !members.is_reachable(link.slot) || link.missed >= TRIES_MAX {
+            let is_up = is_same && members.is_reachable(link.slot);
+            if !is_up || link.missed >= TRIES_MAX {
                 self.averages.drop_link(at);
             }
         }

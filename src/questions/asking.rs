@@ -126,14 +126,14 @@ impl Lane {
         }
         *self.at(index) = Exchange { number: self.new_number(index), step: Step::Unsent, ..record };
         let last = self.question_mut(record.question).ends.1;
-        self.link(record.question, (last, index));
-        self.link(record.question, (index, NONE));
+        self.link(record.question, last, index);
+        self.link(record.question, index, NONE);
         self.open += 1;
         index
     }
 
     /// Makes two exchanges of a question neighbours. `NONE` stands for an end of the list.
-    fn link(&mut self, nth: u16, (previous, next): (u32, u32)) {
+    fn link(&mut self, nth: u16, previous: u32, next: u32) {
         match previous {
             NONE => self.question_mut(nth).ends.0 = next,
             _ => self.at(previous).siblings.1 = next,
@@ -302,7 +302,7 @@ impl Lane {
     pub(super) fn take_outcome(&mut self, env: &Env<'_>, index: u32) -> (QuestionId, u32) {
         self.enter(index, Step::Free);
         let Exchange { question: nth, siblings, .. } = *self.at(index);
-        self.link(nth, siblings);
+        self.link(nth, siblings.0, siblings.1);
         if self.question_mut(nth).unended == index {
             self.question_mut(nth).unended = siblings.1;
         }

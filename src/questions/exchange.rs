@@ -72,6 +72,16 @@ pub(super) enum Step {
 }
 
 impl Step {
+    /// Whether an asker in this step may still have to send the payload of its question.
+    pub(super) const fn needs_question(self) -> bool {
+        matches!(self, Self::Unsent | Self::Offering { .. } | Self::Sending)
+    }
+
+    /// Whether the exchange has room in the buffer for arriving payloads.
+    pub(super) const fn holds_arriving(self) -> bool {
+        matches!(self, Self::Fetching | Self::Complete)
+    }
+
     /// Whether the program of the answerer has the question, or is about to get it.
     pub(super) const fn takes_handler(self) -> bool {
         matches!(self, Self::Queued | Self::Fetching | Self::Complete | Self::Handling | Self::Abandoned)

@@ -48,14 +48,17 @@ impl Env<'_> {
 
     /// Returns the name of a peer, or its id as text if the member table has forgotten it.
     pub(super) fn name(&self, peer: Peer) -> Name {
-        use core::fmt::Write as _;
-        let from_id = || {
-            let mut text = ArrayString::<16>::new();
-            write!(text, "{:016x}", peer.id.as_u64()).ok().and_then(|()| Name::new(&text))
-        };
         let listed = self.members.table.find(peer.id).and_then(|slot| Name::accepted(self.members.table.name(slot)));
-        listed.or_else(from_id).unwrap_or(self.cx.me.name)
+        listed.or_else(|| id_as_name(peer)).unwrap_or(self.cx.me.name)
     }
+}
+
+/// Returns the id of a peer in hexadecimal digits.
+fn id_as_name(peer: Peer) -> Option<Name> {
+    use core::fmt::Write as _;
+    let mut text = ArrayString::<16>::new();
+    write!(text, "{:016x}", peer.id.as_u64()).ok()?;
+    Name::new(&text)
 }
 
 /// A question of this node.
@@ -294,14 +297,12 @@ impl Lane {
     /// Moves an exchange to another step, frees what only the former step needed, and queues the work of the new one.
     pub(super) fn enter(&mut self, index: u32, step: Step) {
         let Exchange { step: former, payload, .. } = *self.at(index);
-        let needs_question = |step| matches!(step, Step::Unsent | Step::Offering { .. } | Step::Sending);
-        let holds_arriving = |step| matches!(step, Step::Fetching | Step::Complete);
-        if holds_arriving(former) && !holds_arriving(step) {
+        if former.holds_arriving() && !step.holds_arriving() {
             self.arriving.free(payload);
         } else if former == Step::Sending && self.answers(index) {
             self.sent_answers.free(payload);
             self.frees += 1;
-        } else if needs_question(former) && !needs_question(step) {
+        } else if former.needs_question() && !step.needs_question() {
             self.end_delivery(index);
         }
         (self.at(index).step, self.at(index).sends) = (step, 0);

@@ -343,7 +343,8 @@ impl Questions {
                 lane.drop_departed_peers(members);
             }
             has_steps |= lane.make_room() | lane.fill_window(members);
-            if has_steps || !lane.listing.is_empty() || !lane.unchecked.is_empty() {
+            let is_amid_sweep = !lane.listing.is_empty() || !lane.unchecked.is_empty();
+            if has_steps || is_amid_sweep {
                 members.sweeps.wake(env.cx);
             }
         }

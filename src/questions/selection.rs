@@ -59,16 +59,16 @@ struct Filter {
 struct TagHash(u64);
 
 impl TagHash {
-    fn of(tag @ (key, value): (&[u8], &[u8])) -> Self {
-        Self(xxh3_64_with_seed(value, xxh3_64(key)) << u8::BITS | u64::from(Self::len_of(tag)))
+    fn of(key: &[u8], value: &[u8]) -> Self {
+        Self(xxh3_64_with_seed(value, xxh3_64(key)) << u8::BITS | u64::from(Self::len_of(key, value)))
     }
 
-    const fn len_of((key, value): (&[u8], &[u8])) -> u8 {
+    const fn len_of(key: &[u8], value: &[u8]) -> u8 {
         (key.len() + value.len()) as u8
     }
 
-    fn is_of(self, tag: (&[u8], &[u8])) -> bool {
-        self.0 as u8 == Self::len_of(tag) && self.0 == Self::of(tag).0
+    fn is_of(self, key: &[u8], value: &[u8]) -> bool {
+        self.0 as u8 == Self::len_of(key, value) && self.0 == Self::of(key, value).0
     }
 }
 
@@ -128,7 +128,7 @@ impl Selection {
 
 impl Filter {
     fn of(question: &Question<'_>) -> Self {
-        let hash = |(key, value): &(&str, &str)| TagHash::of((key.as_bytes(), value.as_bytes()));
+        let hash = |(key, value): &(&str, &str)| TagHash::of(key.as_bytes(), value.as_bytes());
         Self {
             is_by_name: question.to.is_some(),
             zone: question.zone.map(|zone| xxh3_64(zone.as_bytes())),
@@ -147,6 +147,8 @@ impl Filter {
         }
         let (_, zone, tags) = members.table.text_parts(slot);
         self.zone.is_none_or(|wanted| wanted == xxh3_64(zone))
-            && self.tags[..self.tag_count.into()].iter().all(|wanted| raw_tags(tags).any(|tag| wanted.is_of(tag)))
+            && self.tags[..self.tag_count.into()]
+                .iter()
+                .all(|wanted| raw_tags(tags).any(|(key, value)| wanted.is_of(key, value)))
     }
 }

@@ -78,7 +78,8 @@ impl Lane {
             }
             _ => return false,
         }
-        if self.at(index).step == Step::Fetching && self.at(index).payload.len == len && !piece.is_announcement() {
+        let is_expected = self.at(index).step == Step::Fetching && self.at(index).payload.len == len;
+        if is_expected && !piece.is_announcement() {
             self.store_piece(env, index, piece);
         }
         true
@@ -139,11 +140,12 @@ impl Lane {
     /// Handles the timer of an exchange: its deadline has come, or the other side has not responded.
     pub(super) fn on_exchange_timer(&mut self, env: &mut Env<'_>, index: u32) {
         let record = *self.at(index);
+        let is_stalled = record.step == Step::Fetching && record.sends >= STALLED_AFTER;
         if self.answers(index) && self.terms[index as usize].deadline <= env.cx.now() {
             env.cx.refused.questions_expired += 1;
             self.enter(index, Step::Free);
-        } else if record.step == Step::Fetching && record.sends >= STALLED_AFTER && self.first_in(Queue::Room).is_some()
-        {
+        } else if is_stalled && self.first_in(Queue::Room).is_some() {
+            // Another exchange waits for the room that this one does not use.
             self.enter(index, Step::Queued);
         } else {
             self.leave_window(index);
@@ -286,7 +288,8 @@ impl Lane {
     fn take_turn(&mut self, env: &Env<'_>) -> Option<(Peer, Section)> {
         let index = self.dequeue(Queue::Send)?;
         let (record, now) = (*self.at(index), env.cx.now());
-        if !record.sends_anything() || self.is_cancelled(index) || !record.peer.is_up(env.members) {
+        let is_obsolete = self.is_cancelled(index) || !record.peer.is_up(env.members);
+        if !record.sends_anything() || is_obsolete {
             return None;
         }
         let spare_at = env.members.zones.spare_at(record.peer.slot);

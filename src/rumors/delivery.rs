@@ -53,8 +53,9 @@ impl Rumors {
             self.skip_earlier_rumors(cx, origin, sequence);
             self.note_origin_change(cx, members, origin);
         }
-        if (sequence < complete || is_releasing && sequence == complete) && self.origins.get(origin).held > 0 {
-            // This rumor has closed a gap, so the rumors that were held behind the gap can be delivered.
+        // Held rumors can be delivered if this one has closed the gap before them, or has just queued behind a release.
+        let frees_held = sequence < complete || is_releasing && sequence == complete;
+        if frees_held && self.origins.get(origin).held > 0 {
             self.deliver_held(cx, origin, complete);
         }
         let record = self.origins.get(origin);

@@ -211,12 +211,16 @@ pub(super) fn bucket_of(number: f64) -> usize {
 
 /// Returns the number in the middle of a bucket.
 fn middle_of(bucket: usize) -> f64 {
-    let of = |from_zero: usize| f64::from_bits((2 * from_zero as u64 + 1) << (51 - MANTISSA_BITS));
     match bucket.cmp(&ZERO) {
-        core::cmp::Ordering::Less => -of(ZERO - 1 - bucket),
+        core::cmp::Ordering::Less => -middle_from_zero(ZERO - 1 - bucket),
         core::cmp::Ordering::Equal => 0.0,
-        core::cmp::Ordering::Greater => of(bucket - ZERO),
+        core::cmp::Ordering::Greater => middle_from_zero(bucket - ZERO),
     }
+}
+
+/// Returns the number in the middle of the `nth` bucket of positive numbers.
+fn middle_from_zero(nth: usize) -> f64 {
+    f64::from_bits((2 * nth as u64 + 1) << (51 - MANTISSA_BITS))
 }
 
 /// The first byte of an encoded sketch. Another format would have another number.

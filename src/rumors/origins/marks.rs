@@ -150,7 +150,8 @@ impl Marks {
             let Some(slot) = self.by_age.partition_point(|_| false) else { return false };
             let oldest = *self.at(slot);
             let is_own = oldest.standing == Standing::Ended;
-            if mark.since <= oldest.since || is_own && old_by < oldest.since {
+            let guards_against_copies = is_own && old_by < oldest.since;
+            if mark.since <= oldest.since || guards_against_copies {
                 return false;
             }
             self.dropped_until = self.dropped_until.max(is_own.then_some(oldest.since));
@@ -194,7 +195,7 @@ impl Marks {
     /// Returns the ends, the newest first. Begins with that of `first`, if there is one.
     pub fn ends_from(&self, first: Option<Instance>) -> impl Iterator<Item = &Mark> {
         let place = |slot| (self.at(slot).since, slot);
-        let first = first.and_then(|first| self.find_key((true, first))).map(place);
+        let first = first.and_then(|first| self.find_key(true, first)).map(place);
         self.by_age.iter_back(move |slot| first.is_none_or(|first| place(slot) <= first)).map(|slot| self.at(slot))
     }
 
@@ -219,10 +220,11 @@ impl Marks {
     }
 
     fn find(&self, instance: Instance) -> Option<u32> {
-        self.find_key((false, instance)).or_else(|| self.find_key((true, instance)))
+        self.find_key(false, instance).or_else(|| self.find_key(true, instance))
     }
 
-    fn find_key(&self, key: (bool, Instance)) -> Option<u32> {
+    fn find_key(&self, is_end: bool, instance: Instance) -> Option<u32> {
+        let key = (is_end, instance);
         self.by_key.partition_point(|slot| self.at(slot).key() < key).filter(|slot| self.at(*slot).key() == key)
     }
 

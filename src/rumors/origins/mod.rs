@@ -11,7 +11,7 @@ use core::num::NonZeroU64;
 
 use zerocopy::FromZeros;
 
-use crate::bounded::{Index, MemberSlot, OriginSlot, SlotSet};
+use crate::bounded::{Index, OriginSlot, SlotSet};
 use crate::context::Context;
 use crate::members::Members;
 use crate::types::{Instant, NodeId, RumorId};
@@ -22,7 +22,7 @@ use window::Bitmaps;
 pub(crate) use marks::{ENDS_MIN, Instance, Mark, Marks, Standing, settled_sum};
 pub(crate) use requests::{Cause, LossReports, RumorRequests, Waits};
 pub(crate) use settling::FreshOrigins;
-pub(crate) use stream_links::LINKS_MAX;
+pub(crate) use stream_links::{LINKS_MAX, Via};
 pub(crate) use window::{Marked, SequenceWindow};
 
 /// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt. A
@@ -129,13 +129,7 @@ impl Origin {
 
     /// Counts a new, retained rumor. If the previous one arrived before `pause_cutoff`, resets the [`StreamLinks`]
     /// first. See [`StreamLinks::note_rumor`] for `from`.
-    pub fn note_rumor(
-        &mut self,
-        now: Instant,
-        published_at: Instant,
-        pause_cutoff: Instant,
-        from: Option<(MemberSlot, u8)>,
-    ) {
+    pub fn note_rumor(&mut self, now: Instant, published_at: Instant, pause_cutoff: Instant, from: Option<Via>) {
         self.retained += 1;
         if self.last_arrival < pause_cutoff {
             self.links.end_stream();

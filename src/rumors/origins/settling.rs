@@ -178,11 +178,13 @@ impl Rumors {
     /// After [`RUMORS_PER_STEP`] rumors, it pauses until `evicts_from`.
     fn evict_expired(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
+        if now < self.evicts_from {
+            return;
+        }
         let retention = cx.params.rumor_retention * 2;
-        let is_old =
-            |rumors: &Self| rumors.store.oldest().is_some_and(|(_, entry)| entry.published_at + retention <= now);
         for _ in 0..RUMORS_PER_STEP {
-            if now < self.evicts_from || cx.events.has_new() || !is_old(self) {
+            let is_old = self.store.oldest().is_some_and(|(_, entry)| entry.published_at + retention <= now);
+            if cx.events.has_new() || !is_old {
                 return;
             }
             self.evict_rumor(cx, members);

@@ -45,6 +45,15 @@ impl StreamLink {
     }
 }
 
+/// The way by which a rumor has come to this node.
+#[derive(Clone, Copy, Debug)]
+pub struct Via {
+    /// The slot of the peer that sent it.
+    pub slot: MemberSlot,
+    /// The number of hops that it took, the last one included.
+    pub hops: u8,
+}
+
 /// The peer from which the rumors of an origin usually arrive first.
 #[derive(Clone, Copy, Debug)]
 struct Parent {
@@ -100,13 +109,12 @@ impl StreamLinks {
         *self = Self { version: self.version, ..Self::default() };
     }
 
-    /// Notes a new rumor of the origin. `from` is the slot of the peer that sent the rumor, and the number of hops that
-    /// the rumor took to this node.
-    pub fn note_rumor(&mut self, now: Instant, from: Option<(MemberSlot, u8)>) {
+    /// Notes a new rumor of the origin. `from` is `None` if its sender must not become the parent.
+    pub fn note_rumor(&mut self, now: Instant, from: Option<Via>) {
         if !self.is_stream() {
             self.in_succession += 1;
         }
-        let Some((slot, hops)) = from else { return };
+        let Some(Via { slot, hops }) = from else { return };
         if self.parent.slot == slot {
             (self.parent.hops, self.parent.misses) = (hops, 0);
         } else if self.parent.misses < PARENT_MISSES_MAX {
@@ -273,7 +281,7 @@ mod tests {
 
     fn stream(from: MemberSlot) -> StreamLinks {
         let mut links = StreamLinks::default();
-        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((from, 2))));
+        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some(Via { slot: from, hops: 2 })));
         links.update(1, &[10, 11, 12].map(MemberSlot::new), |_| true);
         links
     }
@@ -312,7 +320,7 @@ mod tests {
     fn only_a_later_parent_is_grafted() {
         let mut links = stream(MemberSlot::new(5));
         assert_eq!(links.take_parent_to_graft(), None);
-        (0..=PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some((MemberSlot::new(6), 2))));
+        (0..=PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(6), hops: 2 })));
         assert!(core::iter::from_fn(|| links.take_parent_to_graft()).take(9).eq([MemberSlot::new(6); 3]));
     }
 
@@ -329,16 +337,16 @@ mod tests {
     fn ending_a_stream_forgets_its_links() {
         let mut links = stream(MemberSlot::new(5));
         links.end_stream();
-        links.note_rumor(NOW, Some((MemberSlot::new(5), 2)));
+        links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(5), hops: 2 }));
         assert!(!links.is_stream() && links.eager_peers().count() == 0);
     }
 
     #[test]
     fn a_faster_peer_replaces_the_parent() {
         let mut links = stream(MemberSlot::new(5));
-        (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some((MemberSlot::new(6), 2))));
+        (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(6), hops: 2 })));
         assert!(!links.may_prune(NOW, MemberSlot::new(5), 2, Span::millis(50)), "late a few times");
-        links.note_rumor(NOW, Some((MemberSlot::new(6), 2)));
+        links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(6), hops: 2 }));
         assert!(
             links.may_prune(NOW, MemberSlot::new(5), 2, Span::millis(50))
                 && !links.may_prune(NOW, MemberSlot::new(6), 2, Span::millis(50))
@@ -348,7 +356,7 @@ mod tests {
     #[test]
     fn shorter_paths_are_pruned_only_later() {
         let mut links = StreamLinks::default();
-        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some((MemberSlot::new(5), 3))));
+        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(5), hops: 3 })));
         let settled = Span::millis(50);
         let cases = [
             // A peer sends a duplicate of a rumor that came from the parent after 3 hops. Columns: the hops of the

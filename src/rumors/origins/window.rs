@@ -275,7 +275,8 @@ impl Bitmaps {
         sequence: u64,
         has_gap: impl Fn(OriginSlot) -> bool,
     ) -> bool {
-        if sequence <= complete + 64 || self.words == 1 || self.borrowed[slot.index()] != 0 {
+        let has_whole_window = self.words == 1 || self.borrowed[slot.index()] != 0;
+        if sequence <= complete + 64 || has_whole_window {
             return true;
         }
         let is_found = (0..LOOKS_MAX.min(self.holders.len())).any(|_| {

@@ -127,7 +127,8 @@ impl Rumors {
             }
             let (index, _) = self.store.oldest().expect("each permitted payload fits into the empty store");
             let is_queued = class == Class::Bulk && self.gossip_queue.status(index).is_some();
-            if (is_queued || self.awaits_sending(cx, members, index)) && members.reachable_count() > 1 {
+            let must_stay = is_queued || self.awaits_sending(cx, members, index);
+            if must_stay && members.reachable_count() > 1 {
                 return Err(Refusal::RumorsWait { class, retained: self.store.len() });
             }
             evict_or_renew(cx, members, self);
@@ -214,16 +215,15 @@ impl Rumors {
         let own = self.origins.find(cx.me.id, cx.me.boot.tag());
         let (Some(own), 1..) = (own, members.roster.up_len()) else { return 0 };
         let after = self.confirmed.sequence.max(self.last_own().saturating_sub(self.store.len().into()));
-        let awaits_round = |index: &u32| self.gossip_queue.status(*index).is_some_and(|(_, sends)| sends == 0);
         // The newest rumors are sent last, so the search begins with them.
         let has_any = self.gossip_queue.has_unsent();
         let for_rounds = (after + 1..=last).rev().take_while(|_| has_any).enumerate().filter(|(nth, sequence)| {
             *nth >= max.saturating_mul(SEARCHED_MAX)
-                || self.store.find(own, *sequence).as_ref().is_some_and(awaits_round)
+                || self.store.find(own, *sequence).is_some_and(|index| awaits_first_round(self, index))
         });
         let for_push = self.push_queue.all().iter().filter(|index| {
             let rumor = self.store.get(**index);
-            rumor.origin == own && (after + 1..=last).contains(&rumor.sequence) && !awaits_round(index)
+            rumor.origin == own && (after + 1..=last).contains(&rumor.sequence) && !awaits_first_round(self, **index)
         });
         for_push.map(drop).chain(for_rounds.map(drop)).take(max).count() as u32
     }
@@ -255,15 +255,19 @@ impl Rumors {
             return (Confirmation::Missing, None);
         }
         let mut peer = [MemberSlot::NONE];
-        if now >= self.confirmed.asked_at + cx.params.gossip_interval
-            && self.walks.peer().is_none()
-            && members.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1
-        {
+        // The question begins a walk, and only one runs at a time.
+        let may_ask = now >= self.confirmed.asked_at + cx.params.gossip_interval && self.walks.peer().is_none();
+        if may_ask && members.roster.sample(&mut cx.rng, &mut peer, |_| true) == 1 {
             self.confirmed.asked_at = now;
             return (Confirmation::Awaited, Some(peer[0]));
         }
         (Confirmation::Awaited, None)
     }
+}
+
+/// Whether the rumor at `index` is queued for gossip rounds, and has not been sent in any.
+fn awaits_first_round(rumors: &Rumors, index: u32) -> bool {
+    rumors.gossip_queue.status(index).is_some_and(|(_, sends)| sends == 0)
 }
 
 /// A rumor to be published.

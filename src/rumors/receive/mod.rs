@@ -5,7 +5,7 @@ mod runs;
 use arrayvec::ArrayVec;
 
 use super::Rumors;
-use super::origins::{Marked, Origin, PLAUSIBLE_AHEAD, Standing, Start, Step};
+use super::origins::{Marked, Origin, PLAUSIBLE_AHEAD, Standing, Start, Step, Via};
 use super::publish::payload_max;
 use super::repair::before_join::losses::report_lost;
 use super::repair::holes::Streams;
@@ -26,6 +26,13 @@ struct KnownRumors {
     base: u64,
     /// A bitmap: bit `i` is set if the rumor `base + 1 + i` was a duplicate.
     which: u64,
+}
+
+impl KnownRumors {
+    /// Whether the bitmap has a bit for this rumor.
+    fn covers(&self, origin: OriginSlot, sequence: u64) -> bool {
+        self.origin == origin && self.base < sequence && sequence - self.base <= u64::from(u64::BITS)
+    }
 }
 
 /// The feedback for the sender of a datagram: the rumors in it that this node had already.
@@ -202,8 +209,8 @@ impl Rumors {
             return None;
         }
         let may_leave_gap = id.sequence - 1 > record.window.complete();
-        if may_leave_gap
-            && record.start != Start::Known
+        let gap_may_predate_join = may_leave_gap && record.start != Start::Known;
+        if gap_may_predate_join
             && !self.before_join.admits(cx, members, &mut self.origins, origin, id.sequence, cx.now() - age)
         {
             self.note_origin_change(cx, members, origin);
@@ -386,7 +393,7 @@ impl Rumors {
         let pause_cutoff = now - stream_pause_max(cx);
         let record = self.origins.get_mut(origin);
         // A member that only supplies missing rumors does not become the parent in a stream's tree.
-        let from = if was_missing { None } else { rumor.sender.map(|slot| (slot, rumor.hops)) };
+        let from = if was_missing { None } else { rumor.sender.map(|slot| Via { slot, hops: rumor.hops }) };
         record.note_rumor(now, rumor.published_at, pause_cutoff, from);
         if rumor.sequence == record.window.highest() {
             record.shown_at = Instant::EARLIEST;
@@ -427,10 +434,7 @@ impl Rumors {
             return;
         }
         let base = sequence - 1;
-        let covers = |known: &KnownRumors| {
-            known.origin == origin && known.base <= base && base - known.base < u64::from(u64::BITS)
-        };
-        match feedback.iter_mut().rev().find(|known| covers(known)) {
+        match feedback.iter_mut().rev().find(|known| known.covers(origin, sequence)) {
             Some(known) => known.which |= 1 << (base - known.base),
             // If the list is full, the sender gets feedback about only some of the duplicates, which is enough.
             None => drop(feedback.try_push(KnownRumors { origin, base, which: 1 })),

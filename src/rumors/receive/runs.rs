@@ -15,7 +15,7 @@ use crate::events::RumorRef;
 use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::delivery::emit_rumor;
-use crate::rumors::origins::{Origin, Origins, SequenceWindow};
+use crate::rumors::origins::{Origin, Origins, SequenceWindow, Via};
 use crate::rumors::publish::payload_max;
 use crate::rumors::spread::{Route, has_fixed_links, stream_pause_max};
 use crate::rumors::store::evict::may_be_renewed;
@@ -57,7 +57,9 @@ impl Rumors {
         travel_time: Span,
     ) -> bool {
         let (Some(sender), Some(first)) = (sender, rumors.first()) else { return false };
-        if self.starting || self.releases.is_pending() || !self.has_room_for_run(rumors) {
+        // A run delivers at once, so it cannot skip rumors from before the join, or wait for a release.
+        let may_deliver = !self.starting && !self.releases.is_pending();
+        if !may_deliver || !self.has_room_for_run(rumors) {
             return false;
         }
         let conditions = Conditions::new(cx, first.class(), travel_time, self.age_max(cx));
@@ -110,13 +112,23 @@ impl Rumors {
             let origin = self.origins.get_mut(slot);
             to_subtract = self.fresh_origins.add(slot, origin);
             for (nth, new) in run.rumors.iter().enumerate() {
-                origin.note_rumor(now, new.published_at, pause_cutoff, Some((run.sender, new.hops())));
+                origin.note_rumor(
+                    now,
+                    new.published_at,
+                    pause_cutoff,
+                    Some(Via { slot: run.sender, hops: new.hops() }),
+                );
                 routes.add(nth, origin, version);
             }
         } else {
             for (nth, new) in run.rumors.iter().enumerate() {
                 let origin = self.origins.get_mut(new.origin);
-                origin.note_rumor(now, new.published_at, pause_cutoff, Some((run.sender, new.hops())));
+                origin.note_rumor(
+                    now,
+                    new.published_at,
+                    pause_cutoff,
+                    Some(Via { slot: run.sender, hops: new.hops() }),
+                );
                 routes.add(nth, origin, version);
                 to_subtract = to_subtract.wrapping_add(self.fresh_origins.add(new.origin, origin));
             }
@@ -134,7 +146,8 @@ impl Rumors {
     fn evict_for_run(&mut self, cx: &mut Context, members: &Members, count: usize, bytes: usize) -> Room {
         let (next_pushed, is_gossiping) = (self.push_queue.oldest().unwrap_or(NONE), !self.gossip_queue.is_empty());
         self.store.pop_for(count, |index, entry| {
-            if index == next_pushed || is_gossiping && self.gossip_queue.status(index).is_some() {
+            let awaits_round = is_gossiping && self.gossip_queue.status(index).is_some();
+            if index == next_pushed || awaits_round {
                 return false;
             }
             self.origins.get_mut(entry.origin).note_eviction(entry.sequence);

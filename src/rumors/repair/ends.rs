@@ -109,8 +109,9 @@ impl Rumors {
             cx.counters.count_drop(DropReason::UnknownSender);
             return false;
         };
+        let knows_starts = cx.phase() == Phase::Joined && !self.starting;
         // Ages are too low in a datagram that waited in the socket while this process was paused.
-        if cx.phase() != Phase::Joined || self.starting || members.pauses.reads_old_datagrams(cx) {
+        if !knows_starts || members.pauses.reads_old_datagrams(cx) {
             return false;
         }
         let (mut has_news, had_many) = (false, self.lost_ends.are_many(cx));
@@ -139,13 +140,15 @@ impl Rumors {
         }
         let has_expired = !is_up && cx.now().since(by) >= cx.params.rumor_retention;
         if let Some(origin) = known {
-            if sequence <= highest && self.origins.get(origin).lacks_none() && !self.before_join.defers(origin) {
+            let is_accounted_for = self.origins.get(origin).lacks_none() && !self.before_join.defers(origin);
+            if sequence <= highest && is_accounted_for {
                 return false;
             }
             self.origins.note_shown(origin, sequence, by);
             let is_old = !is_up && note_if_end_predates_join(self, cx, origin, sequence, by);
             self.note_origin_change(cx, members, origin);
-            if (has_expired || is_old) && sequence > self.origins.get(origin).window.complete() {
+            let is_worth_requests = !has_expired && !is_old;
+            if !is_worth_requests && sequence > self.origins.get(origin).window.complete() {
                 self.give_up(cx, members, Step::towards(cx, &self.origins, origin, sequence));
                 return sequence > highest;
             }

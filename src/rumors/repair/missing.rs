@@ -11,7 +11,7 @@ use crate::context::{Context, Message, Outgoing, Sender, Timer};
 use crate::members::zones::link_budget::RepairKind;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::rumors::origins::{
-    Cause, Gap, LossReports, Mark, RumorRequests, Standing, Start, Step, is_instance_up, settled_sum,
+    Cause, Gap, LossReports, Mark, Origin, RumorRequests, Standing, Start, Step, is_instance_up, settled_sum,
 };
 use crate::rumors::{Rumors, STEP_PAUSE};
 use crate::types::{Instant, NodeId, Phase, RumorId};
@@ -102,18 +102,12 @@ impl Rumors {
     /// node has just joined, `Config::rumor_start` decides which rumor of the origin is the first that it receives.
     fn origin_of_digest(&mut self, cx: &mut Context, members: &Members, digest: &Digest) -> Option<OriginSlot> {
         let known = self.origins.find(digest.origin, digest.boot);
-        let highest = highest_of(digest);
-        let is_covered = |mark: Mark| match mark.standing {
-            // An origin that is up or has rumors counts in the fingerprint, and an inherited mark does not.
-            Standing::Inherited => {
-                let counts = digest.kept > 0 || is_instance_up(cx, members, digest.origin, digest.boot);
-                highest <= mark.sequence && !counts && !self.starting
-            }
-            Standing::Up | Standing::Recent | Standing::Ended => highest <= mark.sequence,
-        };
-        let is_needless = || highest == 0 || self.marks.get((digest.origin, digest.boot)).is_some_and(is_covered);
-        if known.is_some() || is_needless() || self.is_own(cx, digest.origin, digest.boot) {
+        if known.is_some() || self.is_own(cx, digest.origin, digest.boot) {
             return known;
+        }
+        let highest = highest_of(digest);
+        if highest == 0 || mark_covers(self, cx, members, digest) {
+            return None;
         }
         let begin_after = match (self.starting, cx.params.rumor_start) {
             (true, RumorStart::Now) => highest.saturating_sub(START_LOOKS_BACK).max(supplied_after(digest)),
@@ -121,7 +115,8 @@ impl Rumors {
             (false, _) => 0,
         };
         let added = self.add_origin(cx, members, (digest.origin, digest.boot), begin_after);
-        if added.is_none() && self.starting && cx.params.rumor_start == RumorStart::Now {
+        let skips_earlier = self.starting && cx.params.rumor_start == RumorStart::Now;
+        if added.is_none() && skips_earlier {
             // Without the mark, these rumors would later seem to be missing.
             let is_up = is_instance_up(cx, members, digest.origin, digest.boot);
             let last = RumorId { origin: digest.origin, boot: digest.boot, sequence: highest };
@@ -238,9 +233,7 @@ impl Rumors {
         let interval = cx.params.gossip_interval;
         let record = self.origins.get(origin);
         debug_assert!(record.gap.is_some() || record.loss_reports.is_empty());
-        if record.in_fingerprint != 0
-            && (record.window.has_gap() || record.in_fingerprint != settled_sum(record.last()))
-        {
+        if has_stale_share(record) {
             self.set_in_fingerprint(now, origin, 0);
         }
         let record = self.origins.get_mut(origin);
@@ -383,7 +376,8 @@ impl Rumors {
         let due = self.note_request(cx, members, origin, slot, Cause::Timer);
         // Keep gossiping the digest of a departed origin: nothing else would alert a member that has missed all its
         // rumors. The fingerprint omits an origin while rumors of it are missing, which may last until they expire.
-        if !is_up && cx.params.rumor_digests && due.since(now) >= members.settle_time() {
+        let would_fall_silent = !is_up && due.since(now) >= members.settle_time();
+        if would_fall_silent && cx.params.rumor_digests {
             self.repeat_digest(cx, origin);
         }
         due
@@ -461,7 +455,8 @@ impl Comparison<'_> {
     fn request(&self, cx: &mut Context, members: &Members, rumors: &mut Rumors) -> bool {
         let Self { sender, origin, .. } = *self;
         let is_due = rumors.origins.get(origin).requests.may_take_offer(cx.now());
-        if !is_due || !cx.has_budget() || !members.table.is_member(&sender) {
+        let can_ask = cx.has_budget() && members.table.is_member(&sender);
+        if !is_due || !can_ask {
             return false;
         }
         let message = Message::RumorWants { origin };
@@ -474,6 +469,27 @@ impl Comparison<'_> {
         rumors.check_origin_by(cx, origin, due);
         true
     }
+}
+
+/// Whether the mark of a digest's origin accounts for all rumors that the digest shows, so that it needs no slot.
+fn mark_covers(rumors: &Rumors, cx: &Context, members: &Members, digest: &Digest) -> bool {
+    let Some(mark) = rumors.marks.get((digest.origin, digest.boot)) else { return false };
+    if highest_of(digest) > mark.sequence {
+        return false;
+    }
+    match mark.standing {
+        // An origin that is up or has rumors counts in the fingerprint, and an inherited mark does not.
+        Standing::Inherited => {
+            let counts = digest.kept > 0 || is_instance_up(cx, members, digest.origin, digest.boot);
+            !counts && !rumors.starting
+        }
+        Standing::Up | Standing::Recent | Standing::Ended => true,
+    }
+}
+
+/// Whether an origin counts in the fingerprint, but has changed since it settled.
+fn has_stale_share(record: &Origin) -> bool {
+    record.in_fingerprint != 0 && (record.window.has_gap() || record.in_fingerprint != settled_sum(record.last()))
 }
 
 /// Returns a random member of another zone that may hold the rumors of the origin `id`. If the origin is up, the member

@@ -16,9 +16,10 @@ use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, FingerprintKind, FingerprintPair, Message, Outgoing, Sender, Timer};
 use crate::members::Members;
 use crate::rumors::messages::rumor_ends::RawRumorEnd;
+use crate::rumors::origins::{Origin, Origins};
 use crate::rumors::{DIGESTS_IN_A_BURST, Rumors};
 use crate::types::{DropReason, NodeId, Phase};
-use crate::wire::{Digest, Header, Kind, RawDigest, RawRumorPage, RawRumorSync, RumorPage, SECTION_HEADER, Writer};
+use crate::wire::{Header, Kind, RawDigest, RawRumorPage, RawRumorSync, RumorPage, SECTION_HEADER, Writer};
 
 /// The number of origins that are compared with one page. A peer that lacks most origins covers all of them in a page.
 const COMPARED_MAX: usize = 256;
@@ -179,7 +180,8 @@ impl Rumors {
 
     /// Processes the digests of a page, and requests the next page.
     pub(crate) fn on_rumor_page(&mut self, cx: &mut Context, members: &Members, sender: Sender, page: &RumorPage<'_>) {
-        if cx.phase() == Phase::Joined && !self.starting && self.is_restless(cx, members) {
+        let knows_starts = cx.phase() == Phase::Joined && !self.starting;
+        if knows_starts && self.is_restless(cx, members) {
             self.repeat_digests_that_page_lacks(cx, page);
         }
         if !self.walks.awaits(page.nonce(), page.first()) {
@@ -193,10 +195,9 @@ impl Rumors {
             return;
         }
         debug_assert!(cx.is_armed(Timer::RumorWalk), "no walk waits for ever");
-        let moves = |cx: &Context| cx.counters.origins_refused + cx.counters.origins_forgotten;
-        let before = (self.origins.len(), moves(cx));
+        let before = table_changes(cx, &self.origins);
         let has_requested = self.compare_digests(cx, members, sender, page.digests);
-        if self.walks.on_page(page.last(), has_requested || (self.origins.len(), moves(cx)) != before) {
+        if self.walks.on_page(page.last(), has_requested || table_changes(cx, &self.origins) != before) {
             self.request_page(cx, members);
         } else {
             self.end_walk(cx, members, true);
@@ -213,15 +214,7 @@ impl Rumors {
             let width = last.as_u64() - first.as_u64();
             first = NodeId::from_u64(first.as_u64() + cx.rng.next_u64() % width.max(1));
         }
-        let is_lacking = |origin: &OriginSlot| {
-            let record = self.origins.get(*origin);
-            let has_all = |digest: Digest| {
-                (digest.origin, digest.boot) == (record.id, record.boot)
-                    && digest.complete + u64::from(digest.ahead) >= record.window.complete()
-            };
-            let is_retained = cx.now() < record.last_published + cx.params.rumor_retention;
-            record.in_fingerprint != 0 && is_retained && !page.digests.iter().map(RawDigest::get).any(has_all)
-        };
+        let is_lacking = |origin: &OriginSlot| page_lacks(cx, page, self.origins.get(*origin));
         let mut lacking = ArrayVec::<OriginSlot, DIGESTS_IN_A_BURST>::new();
         let from_first = self.origins.range(first, last);
         let before = (first > page.first()).then(|| self.origins.range(page.first(), first));
@@ -254,10 +247,28 @@ impl Rumors {
         debug_assert!(self.starting);
         let mut drawn = [MemberSlot::NONE; 1];
         let found = members.roster.sample(&mut cx.rng, &mut drawn, |_| true);
-        if found == 0 || !self.before_join.keeps_trying(cx.now(), members.settle_time()) || !cx.params.rumor_digests {
+        let keeps_trying = cx.params.rumor_digests && self.before_join.keeps_trying(cx.now(), members.settle_time());
+        if found == 0 || !keeps_trying {
             self.starting = false;
         } else {
             self.begin_rumor_walk(cx, members, drawn[0], false, None);
         }
     }
+}
+
+/// Returns two counts, of which one changes whenever an origin is added to the table or refused.
+fn table_changes(cx: &Context, origins: &Origins) -> (u32, u64) {
+    (origins.len(), cx.counters.origins_refused + cx.counters.origins_forgotten)
+}
+
+/// Whether the sender of a page knows fewer rumors of an origin than have settled at this node, and can still get them.
+fn page_lacks(cx: &Context, page: &RumorPage<'_>, record: &Origin) -> bool {
+    let is_retained = cx.now() < record.last_published + cx.params.rumor_retention;
+    if record.in_fingerprint == 0 || !is_retained {
+        return false;
+    }
+    !page.digests.iter().map(RawDigest::get).any(|digest| {
+        (digest.origin, digest.boot) == (record.id, record.boot)
+            && digest.complete + u64::from(digest.ahead) >= record.window.complete()
+    })
 }

@@ -102,7 +102,8 @@ fn evict_oldest(cx: &mut Context, members: &Members, rumors: &mut Rumors) -> Opt
     let (index, &oldest) = rumors.store.oldest()?;
     let is_new = cx.now().since(oldest.arrived_at) < members.settle_time();
     let is_unread = oldest.held || cx.events.has_waiting() || is_new && cx.events.has_new();
-    if is_unread || is_new && rumors.awaits_sending(cx, members, index) {
+    let is_unsent = is_new && rumors.awaits_sending(cx, members, index);
+    if is_unread || is_unsent {
         return None;
     }
     rumors.evict_rumor(cx, members);

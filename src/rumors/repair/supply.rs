@@ -126,13 +126,11 @@ impl Rumors {
         let now = cx.now();
         let Some(record) = self.origins.at(origin) else { return 0 };
         let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
-        let retention = cx.params.rumor_retention;
-        let find = |n| self.store.find(origin, n).filter(|index| self.store.get(*index).age(now) <= retention);
-        let bit_of = |sequence: u64| 1_u64 << (sequence - base - 1);
-        let lacking = ids.sequences().filter(|n| find(*n).is_none()).fold(0, |all, n| all | bit_of(n));
-        let mut left = which;
+        let (mut left, mut lacking) = (which, 0);
         for sequence in ids.sequences() {
-            if let Some(index) = find(sequence) {
+            let bit = 1_u64 << (sequence - base - 1);
+            let found = self.store.find(origin, sequence);
+            if let Some(index) = found.filter(|index| self.store.get(*index).age(now) <= cx.params.rumor_retention) {
                 let size = size_of::<RawRumor>() + usize::from(self.store.get(index).len());
                 if self.wire_rumor(now, index, false).write(writer) {
                     cx.counters.sent_one(Kind::Rumors);
@@ -140,8 +138,10 @@ impl Rumors {
                 } else if !writer.note_left_out(SECTION_HEADER + size) {
                     return left;
                 }
+            } else {
+                lacking |= bit;
             }
-            left &= !bit_of(sequence);
+            left &= !bit;
         }
         debug_assert_eq!(left, 0, "each rumor was written, is not available or is too long");
         if lacking != 0 {

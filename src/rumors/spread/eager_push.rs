@@ -264,8 +264,9 @@ impl Rumors {
     /// Returns their number.
     fn copy_written_rumors(&self, cx: &Context, receiver: &PushPeer, batch: &[u32], writer: &mut Writer<'_>) -> u8 {
         let Some((count, written)) = self.push_queue.written_rumors(cx.now()) else { return 0 };
-        let needs_them = || batch[..usize::from(count)].iter().all(|index| self.needs(cx, *index, receiver));
-        if receiver.is_far || !(receiver.needs_all || needs_them()) {
+        let needs_them =
+            receiver.needs_all || batch[..usize::from(count)].iter().all(|at| self.needs(cx, *at, receiver));
+        if receiver.is_far || !needs_them {
             return 0;
         }
         writer.push_records(Kind::Rumors, |records| {

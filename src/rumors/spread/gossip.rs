@@ -14,12 +14,7 @@ use crate::wire::{Kind, RawDigest, RawRumor, SECTION_HEADER, Writer};
 
 /// Leaves a rumor that was sent `times` times out of the present burst. If no member can use it, it leaves the queue,
 /// where it would block new publications once it is the oldest in a full store.
-fn pass_over(
-    queue: &mut TransmitQueue<{ Class::ALL.len() }>,
-    index: u32,
-    (class, times): (Class, u32),
-    is_useless: bool,
-) {
+fn pass_over(queue: &mut TransmitQueue<{ Class::ALL.len() }>, index: u32, class: Class, times: u32, is_useless: bool) {
     queue.add_to_burst(index);
     if is_useless { queue.remove(index) } else { queue.put(index, class as usize, times) }
 }
@@ -120,7 +115,7 @@ impl Rumors {
                 // In a cluster or zone of two or three, all others may have it.
                 let may_be_missed = !cx.params.rumor_digests && members.roster.dead_len() > 0;
                 let is_useless = !may_be_missed && members.roster.near().iter().all(has_it);
-                pass_over(&mut self.gossip_queue, index, (class, times), is_useless);
+                pass_over(&mut self.gossip_queue, index, class, times, is_useless);
                 skipped += 1;
                 continue;
             }
@@ -137,7 +132,8 @@ impl Rumors {
                 pass_over(
                     &mut self.gossip_queue,
                     index,
-                    (class, times),
+                    class,
+                    times,
                     now.since(entry.published_at) > cx.params.rumor_retention,
                 );
                 skipped += 1;

@@ -11,7 +11,7 @@ use crate::bounded::MemberSlot;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
-use crate::rumors::origins::Origin;
+use crate::rumors::origins::{Origin, Via};
 use crate::rumors::store::NewRumor;
 use crate::types::{Class, Span};
 
@@ -49,12 +49,10 @@ impl Route {
     ) -> Self {
         let links = &origin.links;
         let is_origin = |slot: MemberSlot| members.table.get(slot).id == origin.id;
+        let has_tree = links.is_stream() && links.is_up_to_date(members.graph.version());
         if !has_fixed_links(cx, class, links.is_stream()) {
             Self::GossipRounds
-        } else if links.is_stream()
-            && links.is_up_to_date(members.graph.version())
-            && links.leads_only_back(sender, is_origin)
-        {
+        } else if has_tree && links.leads_only_back(sender, is_origin) {
             Self::EndsHere
         } else {
             Self::FixedLinks
@@ -87,7 +85,7 @@ impl Rumors {
         let origin = self.origins.get_mut(rumor.origin);
         debug_assert!(origin.window.is_next(rumor.sequence) && origin.lacks_none(), "no rumor of it is missing");
         origin.window.mark_next();
-        let from = rumor.sender.map(|slot| (slot, rumor.hops));
+        let from = rumor.sender.map(|slot| Via { slot, hops: rumor.hops });
         origin.note_rumor(cx.now(), rumor.published_at, cx.now() - stream_pause_max(cx), from);
         let route = Route::of(cx, members, origin, rumor.class, rumor.sender);
         let amount = self.fresh_origins.add(rumor.origin, origin);

@@ -220,7 +220,9 @@ impl PushQueue {
     /// Keeps the bytes of the first `count` rumors of [`PushQueue::next`], if a later peer may reuse them.
     pub fn keep_written_rumors(&mut self, now: Instant, count: u8, records: &[u8]) {
         let has_later_peers = self.current_peer + 1 < self.peers.len();
-        if count > 1 && self.handled == 0 && has_later_peers && self.head.get(now).is_none() {
+        let is_new_head = self.handled == 0 && self.head.get(now).is_none();
+        let saves_work = has_later_peers && count > 1;
+        if is_new_head && saves_work {
             self.head.keep(now, count, records);
         }
     }

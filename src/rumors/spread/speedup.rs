@@ -26,7 +26,8 @@ pub(crate) struct Speedup {
     pub requested: u64,
     stepped_at: Instant,
     /// The counts of pushed and of requested rumors then.
-    counts: (u64, u64),
+    pushed_before: u64,
+    requested_before: u64,
     /// Whether the budgets have held a datagram back since then.
     was_held: bool,
     /// The last time at which the factor was too low or was lowered.
@@ -51,20 +52,20 @@ impl Speedup {
     /// Notes that a datagram of a stream was charged to the budgets, or is held back by them.
     pub(super) fn note_charge(&mut self, cx: &Context, is_covered: bool) {
         self.was_held |= !is_covered && !cx.is_congested();
-        self.adapt(cx.now(), cx.params.gossip_interval, (cx.counters.rumors_pushed, self.requested));
+        self.adapt(cx.now(), cx.params.gossip_interval, cx.counters.rumors_pushed);
         if is_covered {
             self.prepaid = self.factor.saturating_sub(1);
         }
     }
 
     /// Raises the factor by half if it was too low. Halves it at losses, and for each interval in which it was enough.
-    fn adapt(&mut self, now: Instant, interval: Span, counts @ (pushed, requested): (u64, u64)) {
+    fn adapt(&mut self, now: Instant, interval: Span, pushed: u64) {
         if self.factor == 0 || now.since(self.stepped_at) < interval / STEPS_PER_INTERVAL {
             return;
         }
-        let has_losses = (requested - self.counts.1) * PUSHED_PER_REQUESTED > pushed - self.counts.0;
+        let has_losses = (self.requested - self.requested_before) * PUSHED_PER_REQUESTED > pushed - self.pushed_before;
         let (was_held, unneeded_for) = (core::mem::take(&mut self.was_held), now.since(self.needed_at));
-        (self.stepped_at, self.counts) = (now, counts);
+        (self.stepped_at, self.pushed_before, self.requested_before) = (now, pushed, self.requested);
         self.factor = match (has_losses, was_held) {
             (false, true) => FACTOR_MAX.min(self.factor + self.factor.div_ceil(2)),
             (false, false) if unneeded_for < interval => return,
@@ -83,11 +84,12 @@ mod tests {
     /// Returns the factor after each step: its milliseconds, whether the stream was held back, and its requested rumors of 1,000.
     fn factors<const N: usize>(config: &Config, steps: [(u64, bool, u64); N]) -> [u32; N] {
         let params = Params::try_from(config.clone()).expect("consistent");
-        let (mut speedup, mut now, mut counts) = (Speedup::with_flow_control(&params), Instant::ZERO, (0, 0));
+        let (mut speedup, mut now, mut pushed) = (Speedup::with_flow_control(&params), Instant::ZERO, 0);
         steps.map(|(millis, was_held, requested)| {
-            (now, counts) = (now + Span::millis(millis), (counts.0 + 1_000, counts.1 + requested));
+            (now, pushed) = (now + Span::millis(millis), pushed + 1_000);
+            speedup.requested += requested;
             speedup.was_held |= was_held;
-            speedup.adapt(now, params.gossip_interval, counts);
+            speedup.adapt(now, params.gossip_interval, pushed);
             speedup.factor
         })
     }

@@ -129,7 +129,8 @@ impl Rumors {
         }
         record.window.unmark(bits, sequence);
         let is_within_share = record.window.highest() - record.window.complete() <= own_share(&self.store);
-        if is_recent && is_within_share && record.is_up(cx, members) {
+        let origin_has_it = is_recent && is_within_share && record.is_up(cx, members);
+        if origin_has_it {
             self.note_origin_change(cx, members, origin);
         } else {
             self.give_up(cx, members, Step::towards(cx, &self.origins, origin, sequence));

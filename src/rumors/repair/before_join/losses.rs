@@ -42,7 +42,8 @@ impl BeforeJoin {
         window.give_up(bits, to, |from, to| {
             let from = from.max(record.maybe_before_join + 1);
             // An origin that is down may come back, or its end may show that the rumors are old.
-            if from <= to && (record.start == Start::Known || !self.deferred.add(origin, from, to)) {
+            let is_deferred = from <= to && record.start != Start::Known && self.deferred.add(origin, from, to);
+            if !is_deferred {
                 report_lost(&mut cx.events, &mut cx.counters, record, from, to);
             }
         });
@@ -216,7 +217,8 @@ impl DeferredLosses {
             run.to = to;
             return true;
         }
-        if self.runs.len() == self.runs.capacity() || is_first && self.inquiries.len() == self.inquiries.capacity() {
+        let has_too_many_origins = is_first && self.inquiries.len() == self.inquiries.capacity();
+        if self.runs.len() == self.runs.capacity() || has_too_many_origins {
             return false;
         }
         if is_first {

@@ -83,9 +83,11 @@ impl BeforeJoin {
     /// missing, and the last one was published after the join. Must be called before a gap opens.
     pub fn note_if_start_is_past(&self, origins: &mut Origins, origin: OriginSlot) {
         let record = origins.get(origin);
+        if record.start == Start::Known || record.window.has_gap() {
+            return;
+        }
         // Without a retained rumor, the time of the last publication may be only the estimate of `add_origin`.
-        let is_past = || record.retained > 0 && self.joined_at().is_some_and(|at| at < record.last_published);
-        if record.start != Start::Known && !record.window.has_gap() && is_past() {
+        if record.retained > 0 && self.joined_at().is_some_and(|at| at < record.last_published) {
             origins.get_mut(origin).start = Start::Known;
         }
     }
