@@ -90,7 +90,7 @@ pub(crate) enum Timer {
     Averages,
     /// Send rumors that a rate limit has delayed.
     RumorPush,
-    /// Request the rumors that are missing from urgent streams.
+    /// Request the rumors that are missing from streams.
     StreamHoles,
     /// Send tail loss probes for the urgent streams that have paused.
     StreamTails,

@@ -30,8 +30,9 @@ closed_enum! {
         /// The content is sent in gossip rounds. If a node publishes rumors steadily, it batches them for one gossip
         /// interval instead, and they are then forwarded like urgent ones.
         Normal = "normal",
-        /// The content is sent in gossip rounds, in the room that the other classes leave in a datagram. When the store
-        /// of rumors is full, rumors of this class are refused first.
+        /// The content is sent in gossip rounds, in the room that the other classes leave in a datagram. Steady rumors
+        /// are forwarded like normal ones while nothing else waits. When the store of rumors is full, rumors of this class
+        /// are refused first.
         Bulk = "bulk",
     }
 }
