@@ -20,7 +20,7 @@ struct Counts {
 const COMPONENTS: [(&str, Counts); 3] = [
     ("Members", Counts { methods: 268, calls_between_folders: 193, files_in_circle: 14 }),
     ("States", Counts { methods: 196, calls_between_folders: 177, files_in_circle: 15 }),
-    ("Rumors", Counts { methods: 159, calls_between_folders: 56, files_in_circle: 13 }),
+    ("Rumors", Counts { methods: 155, calls_between_folders: 49, files_in_circle: 12 }),
 ];
 
 /// Returns the code in the `impl` blocks of a type, without comments and unit tests.

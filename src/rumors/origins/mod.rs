@@ -121,6 +121,14 @@ impl Origin {
         self.last_published.max(self.shown_at)
     }
 
+    /// Returns the highest sequence number that a rumor or a digest may have. No other node knows of more of this node's
+    /// own rumors than it does.
+    #[must_use]
+    pub fn highest_plausible(&self, cx: &Context) -> u64 {
+        let ahead = if is_own(cx, self.id, self.boot) { 0 } else { PLAUSIBLE_AHEAD };
+        self.window.highest().saturating_add(ahead)
+    }
+
     /// Whether no rumor is missing, and no gap or request is still recorded.
     #[must_use]
     pub const fn lacks_none(&self) -> bool {
@@ -397,6 +405,11 @@ impl Origins {
 /// the position in the index, so [`Origins::range`] finds all instances of a node together.
 const fn key(id: NodeId, boot: u32) -> NodeId {
     NodeId::from_u64(id.as_u64() ^ boot as u64)
+}
+
+/// Whether an origin is this instance of this node.
+pub(crate) fn is_own(cx: &Context, id: NodeId, boot: u32) -> bool {
+    (id, boot) == (cx.me.id, cx.me.boot.tag())
 }
 
 /// Whether the member `id` is up, and the lower half of its boot id is `boot`.

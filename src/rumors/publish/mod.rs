@@ -7,7 +7,7 @@ pub(crate) mod pacing;
 use self::pacing::OwnStream;
 use super::Rumors;
 use super::delivery::{Order, rumor_ref};
-use super::origins::SequenceWindow;
+use super::origins::{SequenceWindow, is_own};
 use super::store::evict::evict_or_renew;
 use super::store::{NewRumor, Room};
 use crate::bounded::{MemberSlot, OriginSlot};
@@ -187,7 +187,7 @@ impl Rumors {
         sender: Option<MemberSlot>,
         digest: &Digest,
     ) {
-        if !self.is_own(cx, digest.origin, digest.boot) {
+        if !is_own(cx, digest.origin, digest.boot) {
             return;
         }
         if let Some(sender) = sender {

@@ -5,7 +5,7 @@ mod runs;
 use arrayvec::ArrayVec;
 
 use super::Rumors;
-use super::origins::{Marked, Origin, PLAUSIBLE_AHEAD, Standing, Start, Step, Via};
+use super::origins::{Marked, Standing, Start, Step, Via, is_own};
 use super::publish::payload_max;
 use super::repair::before_join::losses::report_lost;
 use super::repair::holes::Streams;
@@ -15,7 +15,7 @@ use super::store::NewRumor;
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender, Setting, Timer};
 use crate::members::Members;
-use crate::types::{Class, Instant, NodeId, RumorId, Span};
+use crate::types::{Class, Instant, RumorId, Span};
 use crate::wire::{RawRumorIds, Rumor, Rumors as RumorSection};
 
 /// Up to 64 duplicates of one origin, to be reported to their sender.
@@ -203,9 +203,8 @@ impl Rumors {
         age: Span,
     ) -> Option<Marked> {
         let (id, len, record) = (rumor.id, rumor.payload.len(), self.origins.get(origin));
-        if id.sequence > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
-            let is_own = self.is_own(cx, id.origin, id.boot);
-            cx.note_implausible_rumor(is_own);
+        if id.sequence > record.highest_plausible(cx) {
+            cx.note_implausible_rumor(is_own(cx, id.origin, id.boot));
             return None;
         }
         let may_leave_gap = id.sequence - 1 > record.window.complete();
@@ -276,17 +275,6 @@ impl Rumors {
         cx.report_too_small(Setting::RumorPayload, members.table.named(id), len as u64);
     }
 
-    /// Whether an origin is this instance of this node.
-    pub(super) fn is_own(&self, cx: &Context, origin: NodeId, boot: u32) -> bool {
-        (origin, boot) == (cx.me.id, cx.me.boot.tag())
-    }
-
-    /// Returns the maximum distance between a received sequence number and the highest known one. It is 0 for this
-    /// node's own rumors, because no other node knows of later ones.
-    pub(super) fn plausible_ahead(&self, cx: &Context, record: &Origin) -> u64 {
-        if self.is_own(cx, record.id, record.boot) { 0 } else { PLAUSIBLE_AHEAD }
-    }
-
     /// Returns the slot of a rumor's origin, and adds the origin if it is new. Returns `None` if there is no room
     /// yet, or if the origin's mark shows that the rumor is a duplicate.
     fn origin_of(&mut self, cx: &mut Context, members: &Members, id: RumorId) -> Option<OriginSlot> {
@@ -307,7 +295,7 @@ impl Rumors {
         let starting = self.starting;
         let slot = match known {
             Some(slot) => slot,
-            None if self.is_own(cx, id.origin, id.boot) => return None,
+            None if is_own(cx, id.origin, id.boot) => return None,
             None if self
                 .marks
                 .get((id.origin, id.boot))

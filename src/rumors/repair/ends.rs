@@ -15,7 +15,9 @@ use crate::events::Notice;
 use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest, RawRumorEnd};
-use crate::rumors::origins::{ENDS_MIN, Instance, Mark, Marks, PLAUSIBLE_AHEAD, Standing, Start, Step, is_instance_up};
+use crate::rumors::origins::{
+    ENDS_MIN, Instance, Mark, Marks, PLAUSIBLE_AHEAD, Standing, Start, Step, is_instance_up, is_own,
+};
 use crate::rumors::repair::before_join::losses::emit_lost;
 use crate::types::{DropReason, Instant, Phase, RumorId, Span};
 use crate::wire::Writer;
@@ -116,7 +118,7 @@ impl Rumors {
         }
         let (mut has_news, had_many) = (false, self.lost_ends.are_many(cx));
         for end in ends {
-            if cx.handles(end.last().origin) && !self.is_own(cx, end.last().origin, end.last().boot) {
+            if cx.handles(end.last().origin) && !is_own(cx, end.last().origin, end.last().boot) {
                 has_news |= self.on_end(cx, members, sender, end.last(), cx.now() - end.age());
             }
         }

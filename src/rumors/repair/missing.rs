@@ -11,7 +11,7 @@ use crate::context::{Context, Message, Outgoing, Sender, Timer};
 use crate::members::zones::link_budget::RepairKind;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::rumors::origins::{
-    Cause, Gap, LossReports, Mark, Origin, RumorRequests, Standing, Start, Step, is_instance_up, settled_sum,
+    Cause, Gap, LossReports, Mark, Origin, RumorRequests, Standing, Start, Step, is_instance_up, is_own, settled_sum,
 };
 use crate::rumors::{Rumors, STEP_PAUSE};
 use crate::types::{Instant, NodeId, Phase, RumorId};
@@ -67,9 +67,8 @@ impl Rumors {
         let Some(origin) = self.origin_of_digest(cx, members, digest) else { return false };
         let record = self.origins.get(origin);
         let highest = highest_of(digest);
-        if highest > record.window.highest().saturating_add(self.plausible_ahead(cx, record)) {
-            let is_own = self.is_own(cx, digest.origin, digest.boot);
-            cx.note_implausible_rumor(is_own);
+        if highest > record.highest_plausible(cx) {
+            cx.note_implausible_rumor(is_own(cx, digest.origin, digest.boot));
             return false;
         }
         let comparison = Comparison { sender, origin, digest };
@@ -102,7 +101,7 @@ impl Rumors {
     /// node has just joined, `Config::rumor_start` decides which rumor of the origin is the first that it receives.
     fn origin_of_digest(&mut self, cx: &mut Context, members: &Members, digest: &Digest) -> Option<OriginSlot> {
         let known = self.origins.find(digest.origin, digest.boot);
-        if known.is_some() || self.is_own(cx, digest.origin, digest.boot) {
+        if known.is_some() || is_own(cx, digest.origin, digest.boot) {
             return known;
         }
         let highest = highest_of(digest);

@@ -8,7 +8,7 @@ use crate::bounded::OriginSlot;
 use crate::context::Context;
 use crate::events::Capacity;
 use crate::members::Members;
-use crate::rumors::origins::{Instance, Origin, SequenceWindow, Standing};
+use crate::rumors::origins::{Instance, Origin, SequenceWindow, Standing, is_own};
 use crate::rumors::{RUMORS_PER_STEP, Rumors};
 use crate::types::NodeId;
 
@@ -114,6 +114,6 @@ fn evict_oldest(cx: &mut Context, members: &Members, rumors: &mut Rumors) -> Opt
 fn is_idle(cx: &Context, rumors: &Rumors, slot: OriginSlot) -> bool {
     rumors.origins.at(slot).is_some_and(|record| {
         let is_in_use = record.retained > 0 || record.is_fresh || record.window.has_gap();
-        !is_in_use && !rumors.is_own(cx, record.id, record.boot) && !rumors.before_join.defers(slot)
+        !is_in_use && !is_own(cx, record.id, record.boot) && !rumors.before_join.defers(slot)
     })
 }

@@ -9,6 +9,7 @@ use crate::members::Members;
 use crate::rumors::Rumors;
 use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest};
 use crate::rumors::messages::rumor_start::RawRumorStartRequest;
+use crate::rumors::origins::is_own;
 use crate::types::{DropReason, Instant};
 use crate::wire::{Kind, RawDigest, RawRumor, RawRumorIds, RumorIds, SECTION_HEADER, Writer};
 
@@ -180,8 +181,7 @@ impl Rumors {
         if sender.slot.is_none() {
             return cx.counters.count_drop(DropReason::UnknownSender);
         }
-        let is_own = cx.handles(id) && self.is_own(cx, id, boot);
-        if !is_own {
+        if !cx.handles(id) || !is_own(cx, id, boot) {
             return;
         }
         let Some(own) = self.origins.find(id, boot) else { return };

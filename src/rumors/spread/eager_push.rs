@@ -11,7 +11,7 @@ use crate::config::DEGREE_MAX;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
-use crate::rumors::origins::Origin;
+use crate::rumors::origins::{Origin, is_own};
 use crate::types::{BootId, Class, Instant, NodeId, Part, RumorId};
 use crate::wire::{Kind, RawRumor, Rumor, SECTION_HEADER, Writer};
 
@@ -138,7 +138,7 @@ impl Rumors {
     pub(crate) fn has_new_own_rumor(&self, cx: &Context) -> bool {
         self.push_queue.waiting().iter().any(|index| {
             let origin = self.origins.get(self.store.get(*index).origin);
-            self.is_own(cx, origin.id, origin.boot)
+            is_own(cx, origin.id, origin.boot)
         })
     }
 
@@ -153,7 +153,7 @@ impl Rumors {
         }
         if peer.is_far {
             // Each origin sends its rumors to other zones itself, so this peer gets only this node's own rumors.
-            return self.is_own(cx, origin.id, origin.boot);
+            return is_own(cx, origin.id, origin.boot);
         }
         self.is_for_near_peer(cx, index, peer.slot, peer.id, || peer.is_eager)
     }
