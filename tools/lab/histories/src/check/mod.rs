@@ -327,6 +327,9 @@ impl Observer for Checks {
             self.replicas.dropped(key.as_bytes(), *writer);
             let needless = self.oracle.dropped(at, host, key.as_bytes(), *writer, &mut self.judgements);
             self.report(Check::Replicas, at, host, needless);
+        } else if let Notice::MoreWritesDropped { .. } = notice {
+            let needless = self.oracle.dropped_unnamed(at, host, &mut self.judgements);
+            self.report(Check::Replicas, at, host, needless);
         }
     }
 

@@ -228,6 +228,13 @@ impl Ledger {
         self.reported.held.extend(self.at_risk.held.iter().filter(|write| is_named(&self.ops[**write])));
     }
 
+    /// Notes a report that the unset of some counter, maximum or minimum was dropped.
+    pub fn note_report_of_unsets(&mut self) {
+        if matches!(self.rule, Some(MergeRule::Counter | MergeRule::Max | MergeRule::Min)) {
+            self.reported.gone.extend(&self.at_risk.gone);
+        }
+    }
+
     /// Returns the operations that have written this value or element.
     pub fn writers_of<'a>(&'a self, part: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
         (0..self.ops.len()).filter(move |nth| matches!(&self.ops[*nth].change, Change::Put(bytes) if bytes == part))

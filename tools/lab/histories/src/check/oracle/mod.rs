@@ -269,6 +269,15 @@ impl Oracle {
         judgements.judge("drop", Some(what), excuse.ok())
     }
 
+    /// Like [`Self::dropped`], for a report without a key. A node gives it if it has forgotten the unset of a total, so it
+    /// covers nothing else.
+    pub fn dropped_unnamed(&mut self, at: Instant, host: HostId, judgements: &mut Judgements) -> Option<String> {
+        self.keys.values_mut().for_each(|key| key.ledger.note_report_of_unsets());
+        let excuse = self.accidents.excuse_for_drop(at, host, None);
+        let what = format!("has dropped a write without a key, although {}", excuse.err().unwrap_or_default());
+        judgements.judge("drop", Some(what), excuse.ok())
+    }
+
     /// Returns the members with a wrong value, each with an error message. `members` are all that can exchange
     /// datagrams with each other. `is_full` says whether one of them has no room for another key.
     pub fn wrong(
