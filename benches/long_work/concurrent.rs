@@ -107,14 +107,17 @@ pub fn chain(meter: &mut dyn Meter, count: u32) -> Network<'_> {
             set(network, 2, &nth.to_le_bytes(), None);
         }
     };
-    let held = |network: &Network<'_>, number| network.node(number).shared_contributions(b"leader").count() as u32;
+    // The writer of an expired value unsets those before it.
+    let held = |network: &Network<'_>, number| {
+        network.node(number).shared_contributions(b"leader").filter(|held| !held.absent).count() as u32
+    };
     network.phase = "processes set a key in turn";
     in_turn(&mut network);
     assert!(held(&network, 0) > count / 2, "{} values are held", held(&network, 0));
     network.phase = "the last value expires";
     set(&mut network, 1, b"last", Some(Span::millis(100)));
     network.run(200);
-    assert!((0..3).all(|number| held(&network, number) == 0 && network.node(number).shared(b"leader").is_none()));
+    assert!((0..3).all(|number| held(&network, number) == 0));
     network.phase = "they set it again";
     in_turn(&mut network);
     (network.phase, network.cut) = ("a member returns that has missed the expiry", 1);
@@ -124,9 +127,15 @@ pub fn chain(meter: &mut dyn Meter, count: u32) -> Network<'_> {
     let newest = (count - 1).to_le_bytes();
     let has_ended = (0..600_000).any(|_| {
         network.run(1);
-        let Some((_, value)) = network.node(0).shared(b"leader") else { return true };
-        assert!(matches!(value, SharedValue::Bytes(bytes) if bytes == newest), "{value:?} counts again");
-        false
+        match network.node(0).shared(b"leader") {
+            None | Some((_, SharedValue::Absent)) => {
+                network.node(0).shared_contributions(b"leader").all(|it| it.absent)
+            }
+            Some((_, value)) => {
+                assert!(matches!(value, SharedValue::Bytes(bytes) if bytes == newest), "{value:?} counts again");
+                false
+            }
+        }
     });
     network.agree();
     assert_eq!((has_ended, [0, 1, 2].map(|number| held(&network, number)), network.refused), (true, [0; 3], 0));
