@@ -2,9 +2,11 @@
 
 use bruit::internals::NodeHooks;
 use bruit::{Class, Config, Input, Instant, Limits, Node, Order, Publication, Span, Topic};
-use bruit_sim::{Fate, HostId};
+use bruit_sim::{Bounds, Fate, HostId, Spec};
 
 use super::support::{Cluster, TOPIC, publish, subscribers_with, times};
+use crate::common::clusters::{formed, in_zone, short_link};
+use crate::common::params::params_with;
 
 const MEMBERS: u32 = 9;
 /// The bytes that can wait for the wire. Further datagrams are lost.
@@ -100,4 +102,21 @@ fn urgent_rumors_overtake_a_backlog_of_bulk_ones() {
     let (begin, id) = (world.now(), publish(&mut world, hosts[0], Class::Urgent));
     world.run_for(Span::millis(20));
     assert_eq!(times(&world, id, begin).len(), MEMBERS as usize - 1);
+}
+
+#[test]
+fn urgent_rumors_overtake_a_burst_of_bulk_ones_in_a_cluster_with_zones() {
+    let params =
+        params_with(&Config { bytes_per_second: 2_000_000, ..Config::default() }, &Limits::for_members(MEMBERS));
+    let zone = |n| if n + 1 < MEMBERS { "eu" } else { "us" };
+    let specs: Vec<Spec> = (0..MEMBERS).map(|n| in_zone(&format!("n{n}"), zone(n), &params)).collect();
+    let (mut world, hosts): (Cluster, _) = formed(1, Bounds { events: 0, ..Bounds::default() }, short_link(0), &specs);
+    hosts.iter().for_each(|host| world.subscribe(*host, None, Order::Arrival).expect("room"));
+    let bulk = Publication { topic: Topic::new(TOPIC), class: Class::Bulk, payload: &[7; 900] };
+    (0..800).for_each(|_| _ = world.publish(hosts[0], bulk).expect("the store has room"));
+    let (begin, id) = (world.now(), publish(&mut world, hosts[0], Class::Urgent));
+    world.run_for(Span::millis(20));
+    assert_eq!(times(&world, id, begin).len(), MEMBERS as usize - 1);
+    world.run_for(Span::secs(10));
+    assert!(hosts[1..].iter().all(|host| world.observer.order[host].len() == 801));
 }

@@ -94,7 +94,7 @@ impl Rumors {
             let entry = self.store.get(*index);
             let Origin { id, links, .. } = self.origins.get(entry.origin);
             let has_default_peers = !links.is_stream() || links.are_all_default_and_eager();
-            if !has_default_peers || !has_fixed_links(cx, entry.class, links.is_stream()) {
+            if !has_default_peers || self.is_only_for_other_zones(cx, *index, links.is_stream()) {
                 return;
             }
             // The sender and the origin of a rumor have it already.
@@ -171,12 +171,18 @@ impl Rumors {
         let entry = self.store.get(index);
         let origin = self.origins.get(entry.origin);
         let links = &origin.links;
-        if !has_fixed_links(cx, entry.class, links.is_stream()) {
-            // This rumor is forwarded at once only to other zones. All other members get it in gossip rounds.
+        if self.is_only_for_other_zones(cx, index, links.is_stream()) {
             return false;
         }
         let is_target = if links.is_stream() { links.is_eager(slot) } else { is_eager() };
         is_target && !entry.is_from(slot) && id != origin.id
+    }
+
+    /// Whether a rumor in the push queue reaches the near members in gossip rounds instead. That includes a bulk rumor which
+    /// the queue has not [admitted](super::push_queue::PushQueue::admits) for them.
+    fn is_only_for_other_zones(&self, cx: &Context, index: u32, is_stream: bool) -> bool {
+        let class = self.store.get(index).class;
+        !has_fixed_links(cx, class, is_stream) || class == Class::Bulk && self.gossip_queue.status(index).is_some()
     }
 
     /// Advances the batch to the first rumor that `peer` needs. Skips the whole batch if the peer is not up.
