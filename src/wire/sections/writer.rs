@@ -336,7 +336,7 @@ impl<'b> Writer<'b> {
         head: &H,
         len: usize,
     ) -> Option<&mut [u8]> {
-        if len > self.extension_room(size_of::<H>()) {
+        if SECTION_HEADER + size_of::<H>() + len > self.remaining() {
             return None;
         }
         // The entry that was too long for one datagram is now sent in parts.
