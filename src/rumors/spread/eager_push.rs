@@ -37,6 +37,12 @@ struct PushPeer {
     needs_all: bool,
 }
 
+/// Whether a rumor in the push queue reaches the near members in gossip rounds instead. That includes a bulk rumor which
+/// the queue has not [admitted](super::push_queue::PushQueue::admits) for them.
+fn is_only_for_other_zones(cx: &Context, class: Class, is_stream: bool, is_gossiped: impl FnOnce() -> bool) -> bool {
+    !has_fixed_links(cx, class, is_stream) || class == Class::Bulk && is_gossiped()
+}
+
 impl Rumors {
     /// Delays the rest of the current batch, because a rate limit is reached. Rumors that arrive meanwhile form the
     /// next batch, so they share datagrams.
@@ -94,7 +100,8 @@ impl Rumors {
             let entry = self.store.get(*index);
             let Origin { id, links, .. } = self.origins.get(entry.origin);
             let has_default_peers = !links.is_stream() || links.are_all_default_and_eager();
-            if !has_default_peers || self.is_only_for_other_zones(cx, *index, links.is_stream()) {
+            let is_gossiped = || self.gossip_queue.status(*index).is_some();
+            if !has_default_peers || is_only_for_other_zones(cx, entry.class, links.is_stream(), is_gossiped) {
                 return;
             }
             // The sender and the origin of a rumor have it already.
@@ -171,18 +178,11 @@ impl Rumors {
         let entry = self.store.get(index);
         let origin = self.origins.get(entry.origin);
         let links = &origin.links;
-        if self.is_only_for_other_zones(cx, index, links.is_stream()) {
+        if is_only_for_other_zones(cx, entry.class, links.is_stream(), || self.gossip_queue.status(index).is_some()) {
             return false;
         }
         let is_target = if links.is_stream() { links.is_eager(slot) } else { is_eager() };
         is_target && !entry.is_from(slot) && id != origin.id
-    }
-
-    /// Whether a rumor in the push queue reaches the near members in gossip rounds instead. That includes a bulk rumor which
-    /// the queue has not [admitted](super::push_queue::PushQueue::admits) for them.
-    fn is_only_for_other_zones(&self, cx: &Context, index: u32, is_stream: bool) -> bool {
-        let class = self.store.get(index).class;
-        !has_fixed_links(cx, class, is_stream) || class == Class::Bulk && self.gossip_queue.status(index).is_some()
     }
 
     /// Advances the batch to the first rumor that `peer` needs. Skips the whole batch if the peer is not up.
