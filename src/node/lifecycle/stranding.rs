@@ -83,7 +83,7 @@ impl Node {
     /// Writes off missing members, and tells the program and a member if this node is stranded. Runs in each probe interval.
     pub(crate) fn review_stranding(&mut self) {
         self.members.call_roll(&mut self.cx);
-        let (now, is_in_minority) = (self.cx.now(), self.minority().is_some());
+        let (now, is_in_minority) = (self.cx.now(), self.minority().is_some() || self.cut_off().is_some());
         self.life().stranding.note_minority(now, is_in_minority);
         let (stranded, changes) = (self.stranded(), self.members.missing.changes());
         let review = self.life().stranding.review(stranded.is_some(), changes);
