@@ -29,6 +29,9 @@ pub(super) struct Install {
     is_rival: bool,
     /// Whether this node had the leader's logs and its parent checkpoint. No value changes then.
     is_expected: bool,
+    /// Whether this node has confirmed the fold after a long time with the others. A higher floor than the leader's then
+    /// shows no loss: the leader has only missed entries that are gone, and comparisons do not bring such versions.
+    was_in_sync: bool,
     stage: Stage,
 }
 
@@ -124,7 +127,10 @@ impl States {
             self.store.discard(draft);
         }
         let me = folds.dropped.installer(cx.me.boot, new.seal.parent == self.installed.id());
-        folds.install = Some(Install { new, me, is_rival: false, is_expected: false, stage: Stage::Report });
+        let was_cut_off = cx.life.stranding.was_in_minority(cx.now(), cx.params.down_retention);
+        let was_in_sync = folds.has_confirmed(id) && cx.life.has_caught_up() && !was_cut_off;
+        folds.install =
+            Some(Install { new, me, is_rival: false, is_expected: false, was_in_sync, stage: Stage::Report });
         folds.asked.question = None;
         // From now on, the logs that it replaces get no more entries.
         self.installed.prepare(new);
@@ -224,7 +230,7 @@ impl InstallSteps<'_> {
         if let Some(after) = plan.visits_after(id.kind()) {
             tour.enter(store, log, after);
         }
-        if let Some(folded) = plan.lost_after {
+        if let Some(folded) = plan.lost_after.filter(|_| !self.install.was_in_sync) {
             folds.dropped.report_floor(&mut self.cx.counters, store.log(log), folded);
         }
         if plan.is_replaced {
