@@ -317,8 +317,10 @@ impl ExactlyOnce {
         let early = is_early.then(|| Promise::NoEarlyLoss.describe(format!("reports {} as lost", what(from))));
         let early = judgements.unless(early, excuse);
         let (mut needless, mut repeated) = (None, None);
+        // A crash disturbs nothing, but `early` has judged the reports about an origin that is gone.
+        let has_origin = self.members.contains(&publisher);
         for n in from..=to {
-            if self.undisturbed && subscriber.is_older_than_membership(&all[n as usize - 1], node) {
+            if self.undisturbed && has_origin && subscriber.is_older_than_membership(&all[n as usize - 1], node) {
                 needless.get_or_insert_with(|| {
                     format!("received a report that {} is lost, which was published before it joined", what(n))
                 });
