@@ -3,7 +3,7 @@
 #![allow(unused, reason = "the blocks are only compiled")]
 
 use bruit_agent::Attach;
-use prometheus_client::registry::Registry;
+use bruit_agent::prometheus_client::registry::Registry;
 
 fn embedding(registry: &mut Registry, mut body: String) -> Result<(), Box<dyn std::error::Error>> {
     // Block 1 of docs/embedding.md
