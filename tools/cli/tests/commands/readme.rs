@@ -53,3 +53,16 @@ fn readme_commands_work_as_typed() {
     fs::set_permissions(cargo, fs::Permissions::from_mode(0o755)).expect("our own file");
     assert_console_blocks(&dir, &format!("```console\n{typed}```"));
 }
+
+/// The script above takes the place of `cargo run`, which fails if it has several programs to choose from.
+#[test]
+fn cargo_run_chooses_the_command() {
+    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml");
+    let arguments = ["metadata", "--no-deps", "--offline", "--format-version", "1", "--manifest-path", manifest];
+    let output = std::process::Command::new(env!("CARGO")).args(arguments).output().expect("cargo runs");
+    let workspace: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let [packages, defaults] =
+        ["packages", "workspace_default_members"].map(|key| workspace[key].as_array().expect(key));
+    let default_packages = packages.iter().filter(|package| defaults.contains(&package["id"]));
+    assert_eq!(default_packages.filter_map(|package| package["default_run"].as_str()).collect::<Vec<_>>(), ["bruit"]);
+}
