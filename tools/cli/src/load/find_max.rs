@@ -5,6 +5,7 @@
 //! In this process, each step starts new nodes, so that an overloaded step does not affect the next one. In a running
 //! cluster, a step waits until the publisher has room for rumors again.
 
+use std::cell::OnceCell;
 use std::time::Duration;
 
 use bruit_agent::nodes::search::Search;
@@ -79,7 +80,7 @@ pub struct Found {
 /// the result.
 ///
 /// # Errors
-/// [`Code::NotMet`] if the conditions were met at no rate.
+/// [`Code::NotMet`] if the conditions were met at no rate, or an agent has dropped out.
 pub fn play(load: &Load, target: &Target, bounds: &Bounds, show: &Show) -> Result<(), Failure> {
     let found = search(load, target, bounds, show)?;
     if show.json {
@@ -103,9 +104,15 @@ fn search(load: &Load, target: &Target, bounds: &Bounds, show: &Show) -> Result<
     if !show.json {
         output::print(&format!("{}\n", paint.paint(BOLD, &titles())))?;
     }
+    let first_agents = OnceCell::new();
     let try_at = |rate: u32| -> Result<Step, Failure> {
-        let outcome = target.measure(&Load { rate, ..*load }, &format!("load at {rate}/s"))?;
-        let step = bounds.judge(outcome.report);
+        let measure = || target.measure(&Load { rate, ..*load }, &format!("load at {rate}/s"));
+        let mut step = bounds.judge(measure()?.report);
+        // An agent that the last step has overloaded may need a moment to come back.
+        if step.check_agents(&first_agents).is_err() {
+            step = bounds.judge(measure()?.report);
+            step.check_agents(&first_agents)?;
+        }
         if !show.json {
             output::print(&step.row(paint))?;
         }
@@ -120,6 +127,13 @@ fn search(load: &Load, target: &Target, bounds: &Bounds, show: &Show) -> Result<
     let beyond = go_beyond(&steps, max, bounds.most, try_at)?;
     let max_p99_us = u64::try_from(bounds.max_p99.as_micros()).unwrap_or(u64::MAX);
     Ok(Found { schema: 1, max_loss: bounds.max_loss, max_p99_us, steps, max, beyond })
+}
+
+/// Fails if one of the `first` agents is not among the `present` ones. A rate would then hold for a smaller cluster only.
+fn require_all(first: &[String], present: &[String]) -> Result<(), Failure> {
+    let Some(name) = first.iter().find(|name| !present.contains(name)) else { return Ok(()) };
+    Err(Failure::new(Code::NotMet, format_args!("`{name}` has stopped taking part in the search"))
+        .advise("see `bruit members`, and search again when the cluster is steady"))
 }
 
 /// Returns a search that tries a failed rate a second time, and finds the highest rate to within 5 %.
@@ -174,6 +188,13 @@ impl Step {
     /// Returns the rate of this load test. It is always known, because a search publishes on a schedule.
     pub fn rate(&self) -> u32 {
         self.report.rate.unwrap_or_default()
+    }
+
+    /// Fails if the rate has held without one of the agents of the first step, which it notes in `first`.
+    fn check_agents(&self, first: &OnceCell<Vec<String>>) -> Result<(), Failure> {
+        let Some(agents) = &self.report.agents else { return Ok(()) };
+        let first = first.get_or_init(|| agents.clone());
+        if self.broke.is_none() { require_all(first, agents) } else { Ok(()) }
     }
 
     fn row(&self, paint: Paint) -> String {
@@ -262,5 +283,16 @@ mod tests {
             Ok::<_, ()>(is_second.then_some(rate))
         });
         assert_eq!((tried, max), (vec![100, 100, 200, 200, 400, 400], Ok(Some(400))));
+    }
+
+    #[test]
+    fn a_rate_holds_only_with_all_agents() {
+        let [a, b, c] = ["a", "b", "c"].map(String::from);
+        let first = [a.clone(), b];
+        assert!(
+            require_all(&first, &[&first[..], std::slice::from_ref(&c)].concat()).is_ok(),
+            "a newcomer does no harm"
+        );
+        assert!(require_all(&first, &[a, c]).is_err_and(|no| no.cause.starts_with("`b` has stopped")));
     }
 }

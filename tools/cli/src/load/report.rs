@@ -257,7 +257,7 @@ impl Report {
         row("cores busy", or_dash(self.cores_busy, |n| format!("{n:.2}")), PLAIN);
         row("dropped by the kernel", self.kernel_drops.to_string(), none_of(Some(self.kernel_drops), DOUBTFUL));
         row("lateness of timers, p99 of the worst node", micros(self.timer_lateness_p99_us), PLAIN);
-        row("lateness of timers, highest", micros(self.timer_lateness_max_us), PLAIN);
+        row("lateness of timers, highest since the start", micros(self.timer_lateness_max_us), PLAIN);
         let allocations = self.allocations_after_start;
         row("allocations by the loops", or_dash(allocations, |n| n.to_string()), none_of(allocations, BAD));
         if let Some(hosts) = &self.hosts {
