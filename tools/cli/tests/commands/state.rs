@@ -256,6 +256,26 @@ fn a_value_behind_a_later_unset_can_be_unset() {
 }
 
 #[test]
+fn an_expired_overwrite_is_not_confirmed() {
+    let dir = scratch("state-expired");
+    let flags = ["--voters", "2"];
+    let a = Agent::start_with(&dir, "a", &[], &flags);
+    a.wait(&["--members", "1"]);
+    done(&a, &["set", "k", "old", "--quick"]);
+    let set = |key, ttl| ["set", key, "new", "--ttl", ttl, "--wait", "100%", "--timeout", TIMEOUT];
+    let overwrite = command(&[&set("k", "20ms")[..], &["--control", &a.control]].concat());
+    let overwrite = std::thread::spawn(|| run(overwrite, ""));
+    until("the write expires", || a.ask(&["get", "k"]).code == 1);
+    let _b = Agent::start_with(&dir, "b", &[&a.addr], &flags);
+    let out = overwrite.join().expect("it has run");
+    assert!(out.code == 4 && out.stderr.contains("has expired before it was confirmed"), "{out:?}");
+    // No value can return if there was none, or if the write is confirmed in time.
+    for (key, ttl) in [("first", "1ms"), ("lasting", "1h"), ("lasting", "1h")] {
+        done(&a, &set(key, ttl));
+    }
+}
+
+#[test]
 fn requests_end_with_their_client() {
     let dir = scratch("state-gone");
     let [a, b, c] = three(&dir);

@@ -2,6 +2,7 @@
 //! rest.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crate::terminal::failure::{Code, Failure};
 use bruit::internals::net::{KeyOp, KeyWrite};
@@ -29,7 +30,10 @@ const TTL_MAX_MS: u64 = u32::MAX as u64;
 pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Written, Failure> {
     let op = operation(asked)?;
     let waits = asked.waits()?;
+    let needs_others = waits.as_ref().is_some_and(|waits| waits.wait > 0.0);
     let waiting = waits.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
+    let ttl = if needs_others { ttl_of_overwrite(replica, asked)? } else { None };
+    let began = Instant::now();
     let outlives_agent = !asked.mine || asked.durable || is_durable(replica, &asked.key()?);
     let written = if asked.mine {
         set_own(replica, asker, asked, &op)
@@ -39,6 +43,11 @@ pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Wr
     let must_keep = outlives_agent && !asked.quick && waiting.is_none();
     let kept = must_keep.then(|| keep(&replica.handle, asked.timeout_ms)).transpose()?;
     let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;
+    // The node retracts the value before an expired write, but not while it is full or joining. So do not rely on that.
+    if held.as_ref().is_some_and(|held| held.met) && ttl.is_some_and(|ttl| began.elapsed() >= ttl) {
+        let cause = "the write is made, but has expired before it was confirmed; the former value can return if this agent crashes";
+        return Err(Failure::new(Code::NotMet, cause).advise("give a longer time to live"));
+    }
     Ok(Written { only_in_memory: is_only_in_memory(replica, kept, outlives_agent && held.is_some()), held, ..written })
 }
 
@@ -51,6 +60,12 @@ fn is_durable(replica: &Replica, key: &[u8]) -> bool {
 fn is_only_in_memory(replica: &Replica, kept: Option<Kept>, has_waited: bool) -> bool {
     kept == Some(Kept::OnlyInMemory)
         || has_waited && replica.handle.storage().is_none() && is_whole_cluster(&replica.handle)
+}
+
+/// Returns the time to live of a write, if it replaces a value of a shared key.
+fn ttl_of_overwrite(replica: &Replica, asked: &asked::Set) -> Result<Option<Duration>, Failure> {
+    let (Some(ttl_ms), false) = (asked.ttl_ms, asked.mine || asked.beside) else { return Ok(None) };
+    Ok(reading::holds_value(&replica.handle, &asked.key()?)?.then(|| Duration::from_millis(ttl_ms)))
 }
 
 /// Writes shared keys in their order, and then waits once until all are kept. Returns the answer to each request.
