@@ -57,7 +57,7 @@ const FIRST_FAULT_AFTER: Duration = Duration::from_secs(1);
 /// The test begins to crash and pause agents at most this long after its start, even if some agents have not joined by
 /// then.
 const JOINED_WITHIN: Duration = Duration::from_secs(5);
-/// How much longer than planned the test runs if it could not yet publish as many rumors as planned.
+/// How much longer than planned the test runs if it could not yet publish all rumors, or begin each kind of fault.
 const LATE_MAX: Duration = Duration::from_secs(300);
 /// How long the agents may take to agree after the last fault.
 const AGREE_WITHIN: Duration = Duration::from_secs(120);
@@ -179,10 +179,9 @@ impl Soak<'_> {
         let end = began + plan.time;
         let is_steady = !plan.features.has(Feature::Traffic);
         let planned = if is_steady { (plan.time.as_secs_f64() * f64::from(plan.rumors)) as u64 } else { 0 };
-        let is_late = |record: &Record| record.ledger.publications() < planned && record.now() < end + LATE_MAX;
         let sample_every = (plan.time / 300).max(Duration::from_millis(200));
         let (mut sample_at, mut fences_at) = (began, began);
-        while self.record.now() < end || is_late(&self.record) {
+        while self.record.now() < end || self.is_behind(planned) && self.record.now() < end + LATE_MAX {
             interrupt::check()?;
             self.read_reports();
             let now = self.record.now();
@@ -211,6 +210,12 @@ impl Soak<'_> {
             std::thread::sleep(STEP);
         }
         Ok(())
+    }
+
+    /// Returns whether fewer than `rumors` rumors are published, or a kind of fault has not occurred yet.
+    fn is_behind(&self, rumors: u64) -> bool {
+        let have_all_begun = !self.schedules.is_empty() && self.schedules.iter().all(Schedule::has_begun);
+        self.record.ledger.publications() < rumors || self.churn.is_none() && !have_all_begun
     }
 
     /// Records everything that the agents have reported.

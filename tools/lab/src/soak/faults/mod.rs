@@ -65,6 +65,7 @@ pub struct Schedule {
     pause: u32,
     rng: Rng,
     due: Duration,
+    has_begun: bool,
     under_way: Option<Box<dyn Fault>>,
 }
 
@@ -87,7 +88,14 @@ impl Schedule {
             // Even a short test has each kind of fault.
             let first_within = u128::from(pause).min(plan.time.as_millis() / 2) as u32;
             let first = feature.map_or(0, |_| rng.below(first_within.max(1)));
-            Self { begin, pause, rng, due: now + Duration::from_millis(first.into()), under_way: None }
+            Self {
+                begin,
+                pause,
+                rng,
+                due: now + Duration::from_millis(first.into()),
+                has_begun: false,
+                under_way: None,
+            }
         })
         .collect()
     }
@@ -103,8 +111,14 @@ impl Schedule {
             None if is_healing => None,
             None => (self.begin)(&mut scene)?,
         };
+        self.has_begun = true;
         self.due = if self.under_way.is_some() { scene.record.now() + STEP } else { scene.after(0, 2 * self.pause) };
         Ok(())
+    }
+
+    /// Returns whether the first fault of this kind has begun.
+    pub fn has_begun(&self) -> bool {
+        self.has_begun
     }
 
     /// Describes the fault that is under way, if there is one.

@@ -34,8 +34,13 @@ fn keys(fleet: &mut Fleet<'_>, seat: usize) -> Result<Option<Vec<String>>, Failu
     Ok(fleet.info(seat)?.and_then(|info| serde_json::from_value(info["seal"]["keys"].clone()).ok()))
 }
 
-/// Makes a key for a random cipher, and installs it at the first agent.
+/// Begins to replace the key.
 pub fn begin(scene: &mut Scene<'_, '_>) -> Result<Option<Box<dyn Fault>>, Failure> {
+    Ok(Some(Box::new(install_new_key(scene)?)))
+}
+
+/// Makes a key for a random cipher, and installs it at the first agent. Returns `None` if that agent cannot take it now.
+fn install_new_key(scene: &mut Scene<'_, '_>) -> Result<Option<Rekeying>, Failure> {
     let cipher = ["aegis-128l", "aes-256-gcm"][scene.rng.below(2) as usize];
     let Some([old]) = keys(scene.fleet, FIRST)?.and_then(|keys| <[String; 1]>::try_from(keys).ok()) else {
         return Ok(None);
@@ -55,10 +60,21 @@ pub fn begin(scene: &mut Scene<'_, '_>) -> Result<Option<Box<dyn Fault>>, Failur
     let new =
         new.ok_or_else(|| Failure::because("`bruit keyring install` has succeeded, but the agent has no new key"))?;
     scene.record.note(format_args!("the key {new} is to replace {old}"));
-    Ok(Some(Box::new(Rekeying { file, old, new, stage: Stage::Install(Vec::new()) })))
+    Ok(Some(Rekeying { file, old, new, stage: Stage::Install(Vec::new()) }))
 }
 
-impl Fault for Rekeying {
+/// The first step is repeated like all others, since the first agent may be restarting.
+impl Fault for Option<Rekeying> {
+    fn step(&mut self, scene: &mut Scene<'_, '_>) -> Result<bool, Failure> {
+        match self {
+            Some(rekeying) => return rekeying.step(scene),
+            None => *self = install_new_key(scene)?,
+        }
+        Ok(false)
+    }
+}
+
+impl Rekeying {
     fn step(&mut self, scene: &mut Scene<'_, '_>) -> Result<bool, Failure> {
         match &mut self.stage {
             Stage::Install(done) => {
