@@ -205,6 +205,8 @@ impl FoldMarks {
 pub(super) fn is_replaceable(keys: Reader<'_>, log: LogSlot, budget: &mut Budget) -> bool {
     let store = keys.store;
     match store.log(log).id().kind() {
+        // Without the header, nothing shows who the writer is, or whether it has ended.
+        LogKind::Totals | LogKind::Values if store.log(log).complete == 0 => false,
         LogKind::Named | LogKind::Totals => true,
         LogKind::Values => {
             let mut last =
