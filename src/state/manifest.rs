@@ -6,7 +6,8 @@
 //! the checkpoint as complete.
 //!
 //! ```text
-//! line   0  stamp of the last write that the leader had, 18 bytes    18  0 folded, 1 kept, n + 1 folded n checkpoints ago u8
+//! line   0  stamp of the last write that the leader had, 18 bytes
+//!       18  0 folded, 1 kept, n + 1 folded n checkpoints ago; plus 128 if the log had no total left u8
 //! seal   0  id of the parent, or zeros, 12 bytes   12  lines u32   16  named lines u32   20  lines in an entry u32
 //! ```
 
@@ -36,15 +37,19 @@ pub struct Line {
     pub fate: Fate,
     /// The number of manifests that have repeated the line since the log was folded. It saturates.
     pub repeats: u8,
+    /// Whether this is a folded log of totals in which the leader had none left.
+    pub was_empty: bool,
 }
 
 impl Line {
     /// The length of an encoded line in bytes.
     pub const LEN: usize = Stamp::LEN + 1;
+    /// The bit of the last byte for [`Self::was_empty`].
+    const EMPTY: u8 = 1 << 7;
 
     #[must_use]
     pub const fn new(upto: Stamp, fate: Fate) -> Self {
-        Self { upto, fate, repeats: 0 }
+        Self { upto, fate, repeats: 0, was_empty: false }
     }
 
     /// Returns the line about a folded log as the next manifest has it.
@@ -55,7 +60,8 @@ impl Line {
 
     #[must_use]
     pub fn to_bytes(self) -> [u8; Self::LEN] {
-        let mut bytes = [if self.repeats == 0 { self.fate as u8 } else { self.repeats.saturating_add(1) }; Self::LEN];
+        let fate = if self.repeats == 0 { self.fate as u8 } else { self.repeats.saturating_add(1).min(!Self::EMPTY) };
+        let mut bytes = [if self.was_empty { fate | Self::EMPTY } else { fate }; Self::LEN];
         bytes[..Stamp::LEN].copy_from_slice(&self.upto.to_bytes());
         bytes
     }
@@ -64,11 +70,13 @@ impl Line {
         encoded.as_chunks().0.get(nth as usize).map(Self::from_bytes)
     }
 
-    fn from_bytes([upto @ .., fate]: &[u8; Self::LEN]) -> Self {
+    fn from_bytes([upto @ .., last]: &[u8; Self::LEN]) -> Self {
+        let fate = last & !Self::EMPTY;
         Self {
             upto: Stamp::from_bytes(upto),
-            fate: if *fate == Fate::Kept as u8 { Fate::Kept } else { Fate::Folded },
+            fate: if *last == Fate::Kept as u8 { Fate::Kept } else { Fate::Folded },
             repeats: fate.saturating_sub(1),
+            was_empty: last & Self::EMPTY != 0,
         }
     }
 }

@@ -186,8 +186,7 @@ impl Dropped {
     /// Reports a log of totals that has forgotten a removal after the version `folded`. The checkpoint may have the amount that
     /// was unset, and only the floor still shows that, without a key.
     pub(super) fn report_floor(&mut self, counters: &mut Counters, log: &Log, folded: u64) {
-        let is_folded_in_part = log.id().kind() == LogKind::Totals && folded > 0;
-        if is_folded_in_part && log.floor > folded {
+        if log.id().kind() == LogKind::Totals && log.floor > folded {
             self.unnamed += 1;
             counters.state_writes_dropped += 1;
         }

@@ -60,6 +60,8 @@ struct LogPlan {
     folded_upto: u64,
     /// The version after which the writes are lost, if any are.
     lost_after: Option<u64>,
+    /// Like `lost_after`, but only if the checkpoint may have amounts from the versions before.
+    amounts_upto: Option<u64>,
     /// Whether each entry may have targets that need a look.
     reads_all: bool,
     /// Whether the log stays, and may have unsets that cancel totals of the checkpoint.
@@ -85,6 +87,7 @@ impl LogPlan {
             is_replaced,
             folded_upto,
             lost_after,
+            amounts_upto: lost_after.filter(|after| *after > 0 && line.is_none_or(|line| !line.was_empty)),
             reads_all: folded_upto > 0 || releases_values,
             may_cancel: !is_replaced && id.kind() == LogKind::Totals,
         }
@@ -230,7 +233,7 @@ impl InstallSteps<'_> {
         if let Some(after) = plan.visits_after(id.kind()) {
             tour.enter(store, log, after);
         }
-        if let Some(folded) = plan.lost_after.filter(|_| !self.install.was_in_sync) {
+        if let Some(folded) = plan.amounts_upto.filter(|_| !self.install.was_in_sync) {
             folds.dropped.report_floor(&mut self.cx.counters, store.log(log), folded);
         }
         if plan.is_replaced {
@@ -280,8 +283,7 @@ impl InstallSteps<'_> {
         // The tombstone of a total stands for an unset that may be forgotten. If the leader had the beginning of the log,
         // the checkpoint may have the amount that was unset.
         let is_unset_total = store.get(slot).is_tombstone() && store.stamp_of(slot).log().kind() == LogKind::Totals;
-        let is_partly_folded = plan.lost_after.is_some_and(|after| after > 0);
-        if is_unset_total && is_partly_folded {
+        if is_unset_total && plan.amounts_upto.is_some() {
             folds.dropped.report(&mut self.cx.counters, keys, slot);
         }
         folds.dropped.report_unless_overwritten(&mut self.cx.counters, keys, slot, |other| {

@@ -298,6 +298,10 @@ impl Manifest {
                     Some(Some(held)) if held.stamp.log().kind() == LogKind::Named && is_total(&held) => {
                         OwnLine::Open(cursor, Some(Line::new(held.stamp, Fate::Folded)))
                     }
+                    Some(held) if let Some(empty) = line.filter(|line| line.was_empty) => match held {
+                        Some(held) if is_total(&held) => OwnLine::Ready(Line { was_empty: false, ..empty }),
+                        Some(_) | None => OwnLine::Open(cursor, line),
+                    },
                     Some(Some(held)) if self.applies_unset(logs, marks, &held, budget) => {
                         let upto = line.map_or(held.stamp, |line| line.upto.max(held.stamp));
                         OwnLine::Open(cursor, Some(Line::new(upto, Fate::Kept)))
@@ -325,7 +329,10 @@ impl Manifest {
         match (id.kind(), is_folded) {
             (LogKind::Named, true) => OwnLine::Open(entries, None),
             (LogKind::Checkpoint, true) => OwnLine::Ready(line(0, Fate::Folded)),
-            (LogKind::Values | LogKind::Totals, true) => OwnLine::Ready(line(complete, Fate::Folded)),
+            (LogKind::Values, true) => OwnLine::Ready(line(complete, Fate::Folded)),
+            (LogKind::Totals, true) => {
+                OwnLine::Open(entries, Some(Line { was_empty: true, ..line(complete, Fate::Folded) }))
+            }
             (LogKind::Values, false) if id.era() <= self.era => OwnLine::Ready(line(complete, Fate::Kept)),
             (LogKind::Totals, false) => {
                 let applied = keys.installed.get().map_or(0, |parent| parent.version_of(keys.store, id)).min(complete);
