@@ -177,6 +177,7 @@ impl Node {
     fn on_sections(&mut self, mut sender: Sender, sections: Sections<'_>, counts: bool) -> bool {
         let mut seen = Seen { via: UpdateSource::Gossip { from: sender.slot }, is_page: false, is_fast: false };
         let mut has_extensions = false;
+        self.states.begin_pages();
         for section in sections {
             if counts && let Some(kind) = section.kind() {
                 self.cx.counters.received_one(kind);

@@ -108,6 +108,7 @@ pub(crate) struct States {
     /// The chain of overwritten values that the jobs are dropping.
     descent: Descent,
     forgetting: Forgetting,
+    page_allowance: spread::receive_pages::PageAllowance,
     scans: Scans,
     returns: Returns,
     /// Set when a log has had to give way to a checkpoint, until the node has noted that it lacks entries.
@@ -206,6 +207,7 @@ impl States {
             garbage: Garbage::new(Store::log_slots(limits)),
             descent: Descent::default(),
             forgetting: Forgetting::default(),
+            page_allowance: spread::receive_pages::PageAllowance::default(),
             scans: Scans::default(),
             returns: Returns::default(),
             has_given_way: false,

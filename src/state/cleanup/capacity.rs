@@ -39,9 +39,11 @@ use crate::wire::{Draft, StateHead, StateWant, WholePage};
 /// A value of up to this many bytes may overwrite a shorter one in a full store.
 const LEEWAY: usize = 16;
 /// The number of tombstones that a write looks at when it needs room.
-const SAMPLE: usize = 32;
+const SAMPLE: usize = 16;
 /// It takes up to this many samples, since neighbouring slots may all have unsets that are still needed.
-const SAMPLES_MAX: usize = 4;
+const SAMPLES_MAX: usize = 8;
+/// A new log takes this many entries: its header, and the first write.
+const ENTRIES_OF_NEW_LOG: usize = 2;
 
 /// The number of logs whose rest a node reads at one time.
 const SCANS_MAX: usize = 16;
@@ -52,8 +54,8 @@ pub(crate) struct Forgetting {
     /// The slot at which the next sample begins.
     next_sample: EntrySlot,
     pass: Option<Pass>,
-    /// Counts the samples, so that a page can bound its work.
-    pub samples: u64,
+    /// The work that was done for samples, in the unit of a [`Budget`]. It lets a datagram bound its work.
+    pub work: u64,
 }
 
 /// One of two passes over the tombstones. The first finds the oldest, and the second forgets.
@@ -111,12 +113,13 @@ impl Forgetting {
             self.next_sample = slot.next();
         }
         keys.store.touch(slots.len() as u64);
-        self.samples += 1;
+        self.work += slots.len() as u64;
         let has_more = slots.is_full();
         slots.retain(|slot| !kept.contains(slot) && keys.is_removal(now, members, *slot));
         let age = |slot: &EntrySlot| keys.store.get(*slot).born.age(now);
         let Some(oldest) = slots.iter().map(age).max() else { return slots };
         slots.retain(|slot| age(slot) >= oldest / 2);
+        self.work += slots.len() as u64 * u64::from(Budget::CHANGE);
         if has_more {
             self.pass.get_or_insert(Pass { next: EntrySlot::FIRST, oldest, forgets: false });
         }
@@ -249,13 +252,19 @@ impl States {
         let draft = entry.draft(1);
         // An overwrite frees a value, but no log. So process after process could fill the room for the entries of others.
         let is_unset = Contribution::read(entry.value).is_some_and(|new| new.head.absent);
-        while room == Room::ToWrite && !is_unset && self.reader().has_twice_the_limits(cx) {
+        let (is_limited, before) = (room == Room::ToWrite && !is_unset, self.store.used_by_writes());
+        let has_paid = |used: Used| {
+            used.entries + ENTRIES_OF_NEW_LOG <= before.entries && used.bytes + draft.text_len() <= before.bytes
+        };
+        while is_limited && self.reader().has_twice_the_limits(cx) && !has_paid(self.store.used_by_writes()) {
             if !self.free_room(cx, members, &Replaced::new()) {
                 self.note_refusal(cx, members);
                 return Err(full_refusal(cx, Full::Entries));
             }
         }
-        self.make_room(cx, members, &draft, &Replaced::new(), room)?;
+        if !has_paid(self.store.used_by_writes()) {
+            self.make_room(cx, members, &draft, &Replaced::new(), room)?;
+        }
         self.release_old_logs(cx, members);
         let exceeds_limit = room == Room::ToWrite
             && self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits)
@@ -270,7 +279,7 @@ impl States {
     }
 
     /// Makes room for the write of another member, which will replace the entries in the slots `replaced`. Returns
-    /// whether there is room.
+    /// whether there is room. There may be more later if this node [has searched enough](Self::has_searched_enough).
     pub(crate) fn make_room_to_hold(
         &mut self,
         cx: &mut Context,
@@ -283,6 +292,9 @@ impl States {
         let is_of_writer = |slot: &EntrySlot| self.store.log(self.store.get(*slot).log()).id().kind().is_of_writer();
         let may_evict = !replaced.iter().any(is_of_writer);
         while !self.has_room_to_receive(cx, draft, replaced) {
+            if self.has_searched_enough(cx) {
+                return false;
+            }
             let has_freed = self.free_room(cx, members, replaced)
                 || may_evict && !Garbage::has_untried(&self.store) && self.evict_for_checkpoint(cx, log);
             if !has_freed {

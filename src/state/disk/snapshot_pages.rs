@@ -209,6 +209,7 @@ impl States {
         }
         let sender = Sender { addr: members.table.addr(LOCAL_SLOT), id: cx.me.id, boot: cx.me.boot, slot: None };
         let StateHead { owner, life: generation, .. } = page.head();
+        self.begin_pages();
         let result = self.on_state_page(cx, members, sender, page);
         if let Some(log) = self.store.find_log(owner, generation).filter(|log| self.store.log(*log).is_ephemeral()) {
             self.store.log_mut(log).is_old = true;

@@ -24,8 +24,9 @@ use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, MAYBE_REMOVED, 
 use crate::types::{Class, NodeId, Span};
 use crate::wire::{Checks, Draft, RawSequence, StateEntry, StateHead, StatePage, WholePage};
 
-/// In a crowded store, a page ends after this many searches for room. Its rest is fetched again.
-const SAMPLES_PER_PAGE: u64 = 16;
+/// In a crowded store, the pages of a datagram end after this much [work](crate::state::store::Budget) for their room. Their
+/// rest is fetched again.
+const WORK_FOR_ROOM_MAX: u64 = 384;
 
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
@@ -34,8 +35,28 @@ const PLAUSIBLE_AHEAD: u64 = 1 << 40;
 /// A page drops this many of the entries that it omits. A job drops the others.
 const DROPS_AT_ONCE: u32 = 12;
 
-/// The maximum number of entries that one page removes, besides one for each entry that it has.
+/// The maximum number of entries that the pages of one datagram remove, besides one for each page and each of its entries.
 const OMITTED_MAX: usize = 64;
+
+/// The work that the pages of the present datagram may still cause, besides that for their own entries.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PageAllowance {
+    omitted: usize,
+    /// The work for room, counted since the start, after which no more is done.
+    room_until: u64,
+}
+
+impl PageAllowance {
+    /// Returns the beginning of a page that omits no more of the entries held here than is allowed. Any beginning of a page
+    /// is a page, and the rest is requested again.
+    fn part_to_apply<'a>(&mut self, store: &Store, log: LogSlot, page: &WholePage<'a>) -> WholePage<'a> {
+        let (StateHead { base, upto, .. }, free) = (page.head(), page.len() + 1);
+        let versions = store.entries_after(log, base).map(|slot| store.get(slot).version());
+        let mut held = versions.take_while(|version| *version <= upto);
+        self.omitted -= held.by_ref().take(free + self.omitted).count().saturating_sub(free);
+        held.next().map_or(*page, |too_many| page.up_to(too_many - 1))
+    }
+}
 
 /// Whether applying a page raises the version up to which its log has no gap (the watermark).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,11 +105,23 @@ enum EntryResult {
     NoRoom,
     /// The entry was not stored, because it unsets a value in a checkpoint that has not arrived yet. If the checkpoint
     /// never arrived, the unset would count as received without having had any effect. Or it replaces an entry whose
-    /// [chain](crate::state::chains) is still being dropped. A later comparison brings it again.
+    /// [chain](crate::state::chains) is still being dropped. Or the search for its room would take too long. A later
+    /// comparison brings it again.
     Early,
 }
 
 impl States {
+    /// Renews the allowance for pages. Call this before each datagram, and before each page of a snapshot.
+    pub(crate) const fn begin_pages(&mut self) {
+        self.page_allowance =
+            PageAllowance { omitted: OMITTED_MAX, room_until: self.forgetting.work + WORK_FOR_ROOM_MAX };
+    }
+
+    /// Whether the present datagram has had all its work for room.
+    pub(crate) fn has_searched_enough(&self, cx: &Context) -> bool {
+        self.forgetting.work > self.page_allowance.room_until && cx.is_member()
+    }
+
     /// Applies a page. The watermark of the log advances only if no version before the page is missing (rule R10 in
     /// `docs/development.md`).
     pub(crate) fn on_state_page(
@@ -111,7 +144,7 @@ impl States {
         };
         if is_own_present_log(cx, members, head.owner, head.life) {
             let held = self.store.find_log(head.owner, head.life);
-            let part = &held.map_or(*page, |log| part_to_apply(&self.store, log, page));
+            let part = &held.map_or(*page, |log| self.page_allowance.part_to_apply(&self.store, log, page));
             if !self.note_unwritten(cx, members, sender, head.life, head.upto) {
                 self.on_own_generation(cx, members, sender, part);
             }
@@ -188,7 +221,7 @@ impl States {
     ) -> PageResult {
         // Several searches for the beginning of the page follow.
         let _bookmarked = self.store.go_to_version(log, page.head().base);
-        let (whole, page) = (page.head(), &part_to_apply(&self.store, log, page));
+        let (whole, page) = (page.head(), &self.page_allowance.part_to_apply(&self.store, log, page));
         let (now, head, record) = (cx.now(), page.head(), self.store.log(log));
         if head.upto < whole.upto {
             let supplier = sender.slot.unwrap_or(MemberSlot::NONE);
@@ -290,7 +323,7 @@ impl States {
         let Arrival { sender, log, page } = arrival;
         let head = page.head();
         let source = source_of(members, sender);
-        let (mut any_new, last_sample) = (false, self.forgetting.samples + SAMPLES_PER_PAGE);
+        let mut any_new = false;
         let advances = watermark == Watermark::Advances;
         let fills_holes = !advances && self.store.log(log).id().kind() != LogKind::Named;
         debug_assert!(!advances || head.base <= self.store.log(log).complete, "no version before the page is missing");
@@ -299,8 +332,7 @@ impl States {
             if is_known && !reused_versions.contains(&entry.draft.version) {
                 continue;
             }
-            let has_searched_enough = self.forgetting.samples > last_sample && cx.is_member();
-            if has_searched_enough || advances && !self.advance_watermark(cx, members, log, entry.draft.version - 1) {
+            if advances && !self.advance_watermark(cx, members, log, entry.draft.version - 1) {
                 return Some(postpone(self, log));
             }
             match self.apply_entry(cx, members, log, &entry, &source) {
@@ -380,7 +412,7 @@ impl States {
             return EntryResult::Early;
         }
         if !self.make_room_to_hold(cx, members, id, draft, &replaced) {
-            return EntryResult::NoRoom;
+            return if self.has_searched_enough(cx) { EntryResult::Early } else { EntryResult::NoRoom };
         }
         let may_overwrite = draft.nature.shared || !replaced.is_empty();
         let is_late = cx.is_member() && self.reader().repeats_dropped_part(log, draft);
@@ -572,13 +604,4 @@ fn shows_end(store: &Store, page: &WholePage<'_>, slot: EntrySlot) -> bool {
     (entry.version() <= head.floor || is_old)
         && store.key(slot) != HEADER_KEY
         && !store.is_replaced_by(slot, entry.log(), page)
-}
-
-/// Returns the beginning of a page that omits at most [`OMITTED_MAX`] of the entries that are held here. Any beginning
-/// of a page is a page, and the rest is requested again.
-fn part_to_apply<'a>(store: &Store, log: LogSlot, page: &WholePage<'a>) -> WholePage<'a> {
-    let StateHead { base, upto, .. } = page.head();
-    let held = store.entries_after(log, base).map(|slot| store.get(slot).version());
-    let too_many = held.take_while(|version| *version <= upto).nth(page.len() + OMITTED_MAX);
-    too_many.filter(|version| *version > base + 1).map_or(*page, |version| page.up_to(version - 1))
 }
