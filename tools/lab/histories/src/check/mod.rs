@@ -208,6 +208,11 @@ pub struct Checks {
 }
 
 impl Checks {
+    /// Returns whether a second cluster was founded.
+    pub(crate) fn has_second_founder(&self) -> bool {
+        self.oracle.has_second_founder()
+    }
+
     /// Notes that a node has told its program that a member holds no fence.
     pub(crate) fn note_release(&mut self, host: HostId, member: bruit::NodeId) {
         self.note(host, Happening::Released(member));

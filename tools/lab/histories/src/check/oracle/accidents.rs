@@ -135,15 +135,17 @@ impl Accidents {
         self.was_short_of_room |= used.iter().any(|(used, limit)| u64::from(*used) * 4 >= u64::from(*limit) * 3);
     }
 
-    /// Returns the accident because of which a host may drop a write of `writer` now, or the reason why it may not.
+    /// Returns the accident because of which a host may drop a write of `writer` now, or the reason why it may not. Only
+    /// the removals in a set can be forgotten without a fold.
     pub fn excuse_for_drop(
         &mut self,
         at: Instant,
         host: HostId,
         writer: Option<NodeId>,
+        is_set: bool,
     ) -> Result<Excuse, &'static str> {
         self.compare_members(at);
-        if !self.was_short_of_room {
+        if !self.was_short_of_room && !is_set {
             return Err("no store was short of room");
         }
         let replaced = writer.filter(|id| self.replaced.contains(id)).map(|_| Excuse::REPLACED_MEMBER);
@@ -155,8 +157,13 @@ impl Accidents {
             .ok_or("no member was away for down_retention, and there was no other accident")
     }
 
+    /// Returns whether a second cluster was founded.
+    pub fn has_second_founder(&self) -> bool {
+        !self.founders.is_empty()
+    }
+
     pub fn accident(&self) -> Option<Excuse> {
-        self.first.or((!self.founders.is_empty()).then_some(Excuse::FOUNDED_APART))
+        self.first.or(self.has_second_founder().then_some(Excuse::FOUNDED_APART))
     }
 
     fn has_namesake(&self, host: HostId) -> bool {

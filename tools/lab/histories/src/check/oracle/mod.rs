@@ -251,6 +251,11 @@ impl Oracle {
         judgements.judge("shared_reading", key.read(&name, node, &mut process.replica).err(), None)
     }
 
+    /// Returns whether a second cluster was founded.
+    pub fn has_second_founder(&self) -> bool {
+        self.accidents.has_second_founder()
+    }
+
     /// Notes that a node has reported a dropped write of a key. Returns an error message if nothing permits this.
     pub fn dropped(
         &mut self,
@@ -263,7 +268,8 @@ impl Oracle {
         if let Some(key) = self.keys.get_mut(name) {
             key.ledger.note_report(writer);
         }
-        let excuse = self.accidents.excuse_for_drop(at, host, writer);
+        let is_set = self.keys.get(name).is_some_and(|key| key.ledger.rule == Some(bruit::MergeRule::Set));
+        let excuse = self.accidents.excuse_for_drop(at, host, writer, is_set);
         let what =
             format!("has dropped a write of {}, although {}", name.escape_ascii(), excuse.err().unwrap_or_default());
         judgements.judge("drop", Some(what), excuse.ok())
@@ -273,7 +279,7 @@ impl Oracle {
     /// covers nothing else.
     pub fn dropped_unnamed(&mut self, at: Instant, host: HostId, judgements: &mut Judgements) -> Option<String> {
         self.keys.values_mut().for_each(|key| key.ledger.note_report_of_unsets());
-        let excuse = self.accidents.excuse_for_drop(at, host, None);
+        let excuse = self.accidents.excuse_for_drop(at, host, None, false);
         let what = format!("has dropped a write without a key, although {}", excuse.err().unwrap_or_default());
         judgements.judge("drop", Some(what), excuse.ok())
     }

@@ -11,7 +11,7 @@ mod writes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use bruit::{Instant, Limits, Node, Span};
+use bruit::{Instant, Limits, Node, Phase, Span};
 use bruit_sim::{Death, HostId, Link};
 
 use super::features::Features;
@@ -473,7 +473,7 @@ impl<'a> Player<'a> {
     /// the time `within`. Returns how long it took until they agreed, and the violations that remain.
     fn settle(&mut self, within: Span) -> (Option<Span>, Vec<Violation>) {
         let (check_every, stay, began) = (self.interval, self.interval * STAY_INTERVALS, self.world().now());
-        let mut quiet_since = None;
+        let (mut quiet_since, mut restarted) = (None, BTreeSet::new());
         loop {
             self.check_nodes();
             let now = self.world().now();
@@ -492,7 +492,23 @@ impl<'a> Player<'a> {
             }
             self.try_other_keys();
             self.repeat_lost_use();
+            self.restart_stopped_seeds(&mut restarted);
             self.script.run_to(now + check_every);
+        }
+    }
+
+    /// Restarts each seed once that has stopped by itself, as a service manager does. Seeds stop if the folders of two clusters
+    /// that were founded apart greet them, and without seeds the other members cannot find each other.
+    fn restart_stopped_seeds(&mut self, restarted: &mut BTreeSet<u32>) {
+        if !self.world().observer.0.has_second_founder() {
+            return;
+        }
+        for number in self.used_as_seeds.clone() {
+            let node = self.host_if(number, &[ProcessState::Up]).and_then(|host| self.world().node(host));
+            if node.is_some_and(|node| node.phase() == Phase::Left) && restarted.insert(number) {
+                self.crash(number, Death::Refusing);
+                self.restart(number, None);
+            }
         }
     }
 
