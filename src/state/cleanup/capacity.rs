@@ -31,7 +31,7 @@ use crate::state::keys::write::{NewEntry, Room, WITH_WRITERS_EIGHTHS, full_refus
 use crate::state::repair::serve::WANTS_WINDOW;
 use crate::state::shared::values::is_set;
 use crate::state::spread::store_entries::Replaced;
-use crate::state::store::{Budget, Full, Log, LogId, LogKind, Stamp, Store, Used};
+use crate::state::store::{Budget, Full, HEADER_KEY, HEADER_LEN, Log, LogId, LogKind, Stamp, Store, Used};
 use crate::state::{Reader, States, answer};
 use crate::types::{Instant, NodeId, Phase, Refusal, Span};
 use crate::wire::{Draft, StateHead, StateWant, WholePage};
@@ -54,7 +54,7 @@ pub(crate) struct Forgetting {
     /// The slot at which the next sample begins.
     next_sample: EntrySlot,
     pass: Option<Pass>,
-    /// The work that was done for samples, in the unit of a [`Budget`]. It lets a datagram bound its work.
+    /// The work that has freed room at once, in the unit of a [`Budget`]. It lets a datagram bound its work.
     pub work: u64,
 }
 
@@ -113,13 +113,11 @@ impl Forgetting {
             self.next_sample = slot.next();
         }
         keys.store.touch(slots.len() as u64);
-        self.work += slots.len() as u64;
         let has_more = slots.is_full();
         slots.retain(|slot| !kept.contains(slot) && keys.is_removal(now, members, *slot));
         let age = |slot: &EntrySlot| keys.store.get(*slot).born.age(now);
         let Some(oldest) = slots.iter().map(age).max() else { return slots };
         slots.retain(|slot| age(slot) >= oldest / 2);
-        self.work += slots.len() as u64 * u64::from(Budget::CHANGE);
         if has_more {
             self.pass.get_or_insert(Pass { next: EntrySlot::FIRST, oldest, forgets: false });
         }
@@ -253,9 +251,9 @@ impl States {
         // An overwrite frees a value, but no log. So process after process could fill the room for the entries of others.
         let is_unset = Contribution::read(entry.value).is_some_and(|new| new.head.absent);
         let (is_limited, before) = (room == Room::ToWrite && !is_unset, self.store.used_by_writes());
-        let has_paid = |used: Used| {
-            used.entries + ENTRIES_OF_NEW_LOG <= before.entries && used.bytes + draft.text_len() <= before.bytes
-        };
+        let bytes = HEADER_KEY.len() + HEADER_LEN + draft.text_len();
+        let has_paid =
+            |used: Used| used.entries + ENTRIES_OF_NEW_LOG <= before.entries && used.bytes + bytes <= before.bytes;
         while is_limited && self.reader().has_twice_the_limits(cx) && !has_paid(self.store.used_by_writes()) {
             if !self.free_room(cx, members, &Replaced::new()) {
                 self.note_refusal(cx, members);
@@ -319,11 +317,14 @@ impl States {
     /// once nothing depends on it any more.
     pub(crate) fn free_room(&mut self, cx: &mut Context, members: &Members, kept: &Replaced) -> bool {
         if Garbage::free_one(self, cx) {
+            self.forgetting.work += u64::from(Budget::CHANGE);
             return true;
         }
         let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
-        let mut samples = (0..SAMPLES_MAX).map(|_| self.forgetting.sample(keys, cx, members, kept));
-        let sample = samples.find(|sample| !sample.is_empty()).unwrap_or_default();
+        let mut samples = (1..=SAMPLES_MAX).map(|taken| (taken, self.forgetting.sample(keys, cx, members, kept)));
+        // A search in vain does not count, so that it always ends in a refusal.
+        let (taken, sample) = samples.find(|(_, sample)| !sample.is_empty()).unwrap_or_default();
+        self.forgetting.work += (taken * SAMPLE + sample.len() * Budget::CHANGE as usize) as u64;
         sample.iter().for_each(|slot| self.forget_removal(cx, *slot));
         if self.forgetting.pass.is_some() {
             self.jobs.wake(cx);

@@ -16,6 +16,8 @@ use crate::wire::state_bucket_of;
 
 /// The key of the first entry of a writer log.
 pub const HEADER_KEY: &[u8] = b"\0writer";
+/// The length of its value in bytes.
+pub const HEADER_LEN: usize = 20;
 
 /// A log: all entries that one generation of an owner has written, linked in the order of their versions. An owner
 /// begins a new generation with each restart.
@@ -352,8 +354,8 @@ pub struct LogWriter {
 }
 
 /// Returns the value of the header of a log that a process opens in a generation.
-pub fn header_of_log(id: NodeId, boot: BootId, generation: u32) -> [u8; 20] {
-    let mut header = [0; 20];
+pub fn header_of_log(id: NodeId, boot: BootId, generation: u32) -> [u8; HEADER_LEN] {
+    let mut header = [0; HEADER_LEN];
     header[..16].copy_from_slice([id.as_u64(), boot.as_u64()].map(u64::to_le_bytes).as_flattened());
     header[16..].copy_from_slice(&generation.to_le_bytes());
     header

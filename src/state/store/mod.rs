@@ -35,7 +35,7 @@ pub use super::encoding::Stamp;
 pub(crate) use super::encoding::{LogId, LogKind};
 pub(crate) use cursors::{Budget, KeyWalk, LogCursor, Stop, Tour, sample_logs};
 pub(crate) use entry::{Born, Entry, EntryStage, MAYBE_REMOVED, SENDS_DONE};
-pub(crate) use logs::{HEADER_KEY, Log, header_of_log};
+pub(crate) use logs::{HEADER_KEY, HEADER_LEN, Log, header_of_log};
 pub(crate) use names::Mention;
 pub(crate) use order::{ENTRIES_MAX, PageExtent, STATE_PAGE_HEAD};
 pub(crate) use room::{Full, LogRoom, Used};

@@ -145,8 +145,8 @@ impl Accidents {
         is_set: bool,
     ) -> Result<Excuse, &'static str> {
         self.compare_members(at);
-        if !self.was_short_of_room && !is_set {
-            return Err("no store was short of room");
+        if !self.was_short_of_room {
+            return self.first.filter(|_| is_set).ok_or("no store was short of room");
         }
         let replaced = writer.filter(|id| self.replaced.contains(id)).map(|_| Excuse::REPLACED_MEMBER);
         let is_refused = self.up_at.get(&host) == Some(&0) && self.has_namesake(host);
