@@ -58,7 +58,8 @@ targets[crash]='11 12 13'
 crash() {
     local n
     with_voters 3
-    configure 'join = ["n11", "n12"]'
+    # Without its folder, a voter that restarts beside a dead one could not get its seat back.
+    configure 'join = ["n11", "n12"]' 'data_dir = "/tmp/data"'
     for n in 11 12 13; do start "$n"; done
     all_see 3
     stop 13 KILL
@@ -239,8 +240,8 @@ conflict() {
     start 77 --join n76
     all_see 2
     separate 76 77
-    does 76 set colour red
-    does 77 set colour blue
+    does 76 set colour red --quick
+    does 77 set colour blue --quick
     repair 76 77
     claim "BruitKeysInConflict fires" fires 18 BruitKeysInConflict
     claim "conflicts shows the key" says colour at 76 conflicts
@@ -261,12 +262,14 @@ limit() {
 
 targets[disk]=86
 disk() {
+    local n
     mkdir disk
     mount -t tmpfs -o size=256k disk disk
     start 86 --data-dir "$PWD/disk"
     all_see 1
     head -c 256k /dev/zero >disk/filler 2>/dev/null || true
-    does 86 set colour blue
+    # A short write would fit into the last block of the file.
+    for n in {1..8}; do does 86 set "long-$n" "$(printf '%1000s' text)" --quick; done
     claim "BruitStateNotStored fires" fires 5 BruitStateNotStored
     claim "doctor shows the folder and the error" says "$PWD/disk.*No space left" at 86 doctor
     rm disk/filler
@@ -281,10 +284,10 @@ folds() {
     does 93 set early --add 1 --wait 100% --timeout 2m
     start 91
     start 92 --join n91
-    add_to_counters 92
+    add_to_counters 92 --wait 100% --timeout 2m
     stop 92 KILL
     does 91 wait --members 1 --state dead --timeout 2m
-    add_to_counters 91
+    add_to_counters 91 --quick
     claim "BruitFoldWaits fires" fires 18 BruitFoldWaits
     claim "doctor names the member" says 'waits for n92' at 91 doctor
     does 91 remove n92
@@ -294,9 +297,10 @@ folds() {
     claim "the log names the key" logs 93 'early'
 }
 
+# Usage: add_to_counters HOST FLAG...
 add_to_counters() {
     local n
-    for n in {1..7}; do does "$1" set "hits-$n" --add 1 --wait 100% --timeout 2m; done
+    for n in {1..7}; do does "$1" set "hits-$n" --add 1 "${@:2}"; done
 }
 
 # A correct agent has no long rounds, and BruitNoTargets needs a restart of Prometheus. So only bruit-alerts-test.yml makes
