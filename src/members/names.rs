@@ -24,6 +24,8 @@ pub(crate) struct Names {
     namesake: Option<Namesake>,
     /// The last reported name conflict: the other instance's boot id, and whether this node keeps the name.
     reported: Option<(BootId, bool)>,
+    /// The instance whose last hello this node has outranked as an equal, and the time. That one may do the same.
+    outranked: Option<(BootId, Instant)>,
     contest: Option<Contest>,
     pub predecessors: Predecessors,
     pub rank: Rank,
@@ -63,7 +65,7 @@ pub(crate) enum Next {
 impl Names {
     pub fn new(params: &Params) -> Self {
         let (predecessors, rank) = (Predecessors::default(), Rank::new(params));
-        Self { highest_held: None, namesake: None, reported: None, contest: None, predecessors, rank }
+        Self { highest_held: None, namesake: None, reported: None, outranked: None, contest: None, predecessors, rank }
     }
 
     pub const fn highest_held(&self) -> Option<Incarnation> {
@@ -74,9 +76,15 @@ impl Names {
         self.namesake
     }
 
-    /// Whether the last conflict was with this instance, and this node has kept its name.
-    pub fn has_kept_against(&self, boot: BootId) -> bool {
-        self.reported == Some((boot, true))
+    /// Notes the hello of a namesake. `may_tie` says whether this node has kept its name against it, and whether both or
+    /// neither are members.
+    pub fn note_hello(&mut self, now: Instant, boot: BootId, may_tie: bool) {
+        self.outranked = may_tie.then_some((boot, now));
+    }
+
+    /// Whether a refusal by this instance may have crossed one by this node.
+    pub fn may_tie_with(&self, cx: &Context, boot: BootId) -> bool {
+        self.outranked.is_some_and(|(other, at)| other == boot && cx.now().since(at) <= cx.params.conflict_wait)
     }
 
     /// Returns the number that this node compares with a namesake: its rank, or its uptime while it is joining.

@@ -37,6 +37,7 @@ impl Node {
             Phase::Joined | Phase::Joining => SeedStatus::Joining,
             Phase::Idle | Phase::Leaving | Phase::Left => return None,
         };
+        self.members.join.names.note_hello(self.cx.now(), sender.boot, keeps_name && own.joined == hello.joined);
         self.end_conflict(sender, keeps_name, self.is_clearly_older(their_uptime.unwrap_or(hello.uptime_ms)));
         // No fingerprint would show which of the two a member holds, if both have had the same generation.
         let generation = self.me().incarnation.generation();
@@ -51,7 +52,7 @@ impl Node {
     /// A hello carries the uptime at the time of sending. So two nodes that started almost together may each claim to
     /// be older, and keep the name. The smaller boot id then wins.
     pub(super) fn on_answer_of_namesake(&mut self, sender: Sender, cookie: &Cookie) {
-        let both_keep_name = self.members.join.names.has_kept_against(sender.boot);
+        let both_keep_name = self.members.join.names.may_tie_with(&self.cx, sender.boot);
         let keeps_name = match cookie.status {
             SeedStatus::Taken => both_keep_name && self.cx.me.boot < sender.boot,
             SeedStatus::Joining | SeedStatus::Joined | SeedStatus::Full => true,
