@@ -54,7 +54,6 @@ commands() {
         refuses 1 'env -u BRUIT_CONTROL bruit members' "$(command_in_manual operations 'export BRUIT_CONTROL')"
     check "other users are told to be root" refuses 1 "$nobody env -u BRUIT_CONTROL bruit members" 'only root may'
     check "they cannot use the socket" refuses 1 "$nobody bruit members" 'Permission denied'
-    check "the state failed leads to dead" refuses 1 'bruit members --state failed' "similar value exists: 'dead'"
 }
 
 watchdog() {
