@@ -21,6 +21,9 @@ use crate::wire::{
     state_bucket_range,
 };
 
+/// A listing has this in place of the sum of a log that has entries after a gap.
+const SUM_WITH_GAP: u64 = u64::MAX;
+
 /// The maximum number of logs that this node requests because of one listing, and also the maximum number that it
 /// sends.
 const RESPONSE_LOGS_MAX: usize = 128;
@@ -173,7 +176,7 @@ impl OwnLogs<'_> {
             response.lacks_nothing =
                 response.lacks_nothing && self.logs_matching(theirs).any(|log| self.is_following(log, theirs));
             response.neither_lacks = response.neither_lacks && response.lacks_nothing && self.covers_settled(theirs);
-            self.compare_log(response, theirs);
+            self.compare_log(response, salt, theirs);
         }
         self.send_unlisted(response, listing.head);
     }
@@ -239,7 +242,7 @@ impl OwnLogs<'_> {
     }
 
     /// Handles a peer's digest that equals no local one: finds its log, and exchanges the versions that one side lacks.
-    fn compare_log(&self, response: &mut ListingResponse<'_>, theirs: &LogDigest) {
+    fn compare_log(&self, response: &mut ListingResponse<'_>, salt: u32, theirs: &LogDigest) {
         let mut candidates = self.logs_matching(theirs).filter(|log| !response.is_listed(*log));
         let (log, other) = (candidates.next(), candidates.next());
         drop(candidates);
@@ -276,6 +279,9 @@ impl OwnLogs<'_> {
                 response.add_missing(StateWant { owner, life: generation, after: complete }, theirs.complete)
             }
             Ordering::Less => response.send(StateWant { owner, life: generation, after: theirs.complete }),
+            // The entries after a gap explain the difference. An exchange of the whole log would only delay its repair.
+            Ordering::Equal
+                if has_gap(self.store, self.named.owner, log) || digest_with_gap(self.store, log, salt) == *theirs => {}
             // This node knows what it has too much, and drops it in steps. A new request would make it begin again.
             Ordering::Equal if self.chores.has(log, Chore::DropOmitted) => {
                 response.send(StateWant { owner, life: generation, after: complete });
@@ -359,6 +365,7 @@ pub(super) fn logs_alike(store: &Store, owner: NodeId, generation_bits: u8) -> i
 /// they do not all fit, returns the id at which the next listing must begin.
 pub(super) fn write_listing(
     store: &Store,
+    me: NodeId,
     differing: &StateBuckets,
     head: &mut RawStateListing,
     writer: &mut Writer<'_>,
@@ -368,7 +375,8 @@ pub(super) fn write_listing(
     // The ranges of successive listings adjoin, so the receiver can tell whether it has all of them.
     head.end_at(NodeId::from_u64(rest.map_or(u64::MAX, |rest| rest.as_u64() - 1)));
     logs.retain(|log| store.is_offered(*log));
-    let digests: Digests = logs.iter().map(|log| log_digest(store, *log, head.salt())).collect();
+    let digest_of = |log| if has_gap(store, me, log) { digest_with_gap } else { log_digest };
+    let digests: Digests = logs.iter().map(|log| digest_of(*log)(store, *log, head.salt())).collect();
     let written = head.write(&digests, writer);
     debug_assert!(written, "room was counted");
     rest
@@ -423,6 +431,16 @@ fn add_buckets(
 fn log_digest(store: &Store, log: LogSlot, salt: u32) -> LogDigest {
     let log = store.log(log);
     LogDigest::of(log.owner, log.generation, (log.complete, log.sum()), salt)
+}
+
+/// Returns the digest that a listing has for a log with entries after a gap. No peer can have these from this node.
+fn digest_with_gap(store: &Store, log: LogSlot, salt: u32) -> LogDigest {
+    let log = store.log(log);
+    LogDigest::of(log.owner, log.generation, (log.complete, SUM_WITH_GAP), salt)
+}
+
+fn has_gap(store: &Store, me: NodeId, log: LogSlot) -> bool {
+    store.last_up_to(log, u64::MAX).is_some_and(|last| store.is_after_gap(me, last))
 }
 
 /// Returns the first and the last id of a [bucket](crate::state) that a listing covers.

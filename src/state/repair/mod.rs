@@ -208,7 +208,7 @@ impl States {
         writer: &mut Writer<'_>,
     ) {
         let mut head = RawStateListing::new(first, first, cx.rng.next_u32(), cx.params.state_mode, back);
-        let rest = write_listing(&self.store, self.sync.selected_buckets(), &mut head, writer);
+        let rest = write_listing(&self.store, cx.me.id, self.sync.selected_buckets(), &mut head, writer);
         cx.counters.sent_one(Kind::StateListing);
         // A listing is useless if there is no budget for the pages that follow from it. So keep half of the budget for
         // pages, and leave the remaining buckets to the next comparison.
