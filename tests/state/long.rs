@@ -158,3 +158,21 @@ fn returning_writers_give_up_overwritten_values_beside_long_ones() {
         assert!(took.is_some(), "values of {lens:?} bytes");
     }
 }
+
+#[test]
+fn a_long_value_ages_while_its_pieces_are_on_their_way() {
+    let (mut world, hosts) = long_values(1, 2, 0);
+    // Only the first piece gets through for a while.
+    let (until, has_first) = (world.now() + Span::secs(3), core::cell::Cell::new(false));
+    world.meddle(Some(Box::new(move |passing| {
+        let is_piece = passing.bytes.len() > 1_024;
+        if is_piece && has_first.replace(true) && passing.at < until { Fate::Drop } else { Fate::Pass }
+    })));
+    let value = value(0, 5_000);
+    let set = SharedWrite { key: b"lease", op: SharedOp::Set(&value), rule: None, class: Class::Urgent, wall_ms: 0 };
+    world.write_shared_with_ttl(hosts[0], &set, Span::secs(20)).expect("room");
+    world.run_for(Span::secs(19));
+    assert!(has(&world, b"lease", &value));
+    world.run_for(Span::millis(1_100));
+    assert!(world.running().all(|(_, node)| node.shared(b"lease").is_none()));
+}

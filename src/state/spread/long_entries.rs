@@ -5,7 +5,7 @@
 //! receiver fetch the version like any other missing one. If pieces are lost, the receiver keeps its chunks and asks
 //! again.
 
-use super::receive_pages::{PageResult, is_own_present_log, is_plausible_page};
+use super::receive_pages::{PageResult, PageSource, is_own_present_log, is_plausible_page};
 use crate::bounded::{EntrySlot, LogSlot, MemberSlot, boxed_slice};
 use crate::config::Limits;
 use crate::context::{Context, Sender};
@@ -53,6 +53,8 @@ pub(crate) struct Assembly {
     arrived: u64,
     /// The time at which the last new chunk arrived.
     active_at: Instant,
+    /// The time at which the first chunk arrived, which has the age of the entry.
+    age_at: Instant,
     /// The bytes of the page, as far as they have arrived.
     page: Box<[u8]>,
 }
@@ -65,7 +67,14 @@ const fn page_len_max(limits: &Limits) -> usize {
 
 impl Assembly {
     pub fn new(limits: &Limits, now: Instant) -> Self {
-        Self { page_id: None, page_len: 0, arrived: 0, active_at: now, page: boxed_slice(page_len_max(limits), 0) }
+        Self {
+            page_id: None,
+            page_len: 0,
+            arrived: 0,
+            active_at: now,
+            age_at: now,
+            page: boxed_slice(page_len_max(limits), 0),
+        }
     }
 
     pub const fn memory_bytes(limits: &Limits) -> usize {
@@ -86,6 +95,9 @@ impl Assembly {
             let begin = first * CHUNK;
             self.page[begin..begin + chunks.len()].copy_from_slice(chunks);
             (self.arrived, self.active_at) = (self.arrived | new, now);
+            if first == 0 {
+                self.age_at = now;
+            }
         }
         is_new
     }
@@ -176,7 +188,8 @@ impl States {
         let page = core::mem::take(&mut self.assembly.page);
         let whole = StatePage::of_one_entry(&page[..self.assembly.page_len]);
         cx.counters.state_corrupt += u64::from(whole.is_none());
-        let result = whole.map_or(PageResult::Damaged, |whole| self.on_state_page(cx, members, sender, &whole));
+        let source = PageSource::new(members, sender, now.since(self.assembly.age_at));
+        let result = whole.map_or(PageResult::Damaged, |whole| self.take_page(cx, members, source, &whole));
         (self.assembly.page, self.assembly.page_id) = (page, None);
         let gaps = &mut self.gaps;
         let requested =

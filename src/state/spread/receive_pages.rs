@@ -71,14 +71,22 @@ enum Watermark {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PageSource {
     sender: Sender,
-    /// The estimated time for which the page was on its way: half of the round-trip time, or 0 if that is unknown.
+    /// The estimated time for which the page was on its way.
     transit: Span,
+}
+
+impl PageSource {
+    /// Describes a page whose ages have arrived `waited` ago. They have travelled for half a round trip, if that is known.
+    pub(super) fn new(members: &Members, sender: Sender, waited: Span) -> Self {
+        let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
+        Self { sender, transit: rtt.unwrap_or(Span::ZERO) / 2 + waited }
+    }
 }
 
 /// A page that is being applied, with its sender and its log.
 #[derive(Clone, Copy)]
 struct Arrival<'a> {
-    sender: Sender,
+    source: PageSource,
     log: LogSlot,
     page: &'a WholePage<'a>,
 }
@@ -131,8 +139,19 @@ impl States {
         sender: Sender,
         page: &StatePage<'_>,
     ) -> PageResult {
+        self.take_page(cx, members, PageSource::new(members, sender, Span::ZERO), page)
+    }
+
+    /// Like [`Self::on_state_page`], also for a page that was reassembled.
+    pub(super) fn take_page(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        source: PageSource,
+        page: &StatePage<'_>,
+    ) -> PageResult {
         debug_assert!(self.deadlines.first().is_none() || cx.is_armed(Timer::StateWork), "no deadline is missed");
-        let head = page.head();
+        let (sender, head) = (source.sender, page.head());
         if !cx.is_member() && !self.first_copy.accepts(sender.boot) {
             return PageResult::Done;
         }
@@ -169,9 +188,9 @@ impl States {
         let result = match held.map_or_else(|| self.log_for_page(cx, members, id), Ok) {
             Ok(log) => {
                 if self.estimates.is_in_doubt() && !self.first_copy.is_restoring() {
-                    self.compare_ages(cx, members, sender, source_of(members, sender).transit, page);
+                    self.compare_ages(cx, members, sender, source.transit, page);
                 }
-                let result = self.apply_to_log(cx, members, sender, log, page);
+                let result = self.apply_to_log(cx, members, source, log, page);
                 self.install_if_complete(cx, log);
                 result
             }
@@ -215,10 +234,11 @@ impl States {
         &mut self,
         cx: &mut Context,
         members: &Members,
-        sender: Sender,
+        source: PageSource,
         log: LogSlot,
         page: &WholePage<'_>,
     ) -> PageResult {
+        let sender = source.sender;
         // Several searches for the beginning of the page follow.
         let _bookmarked = self.store.go_to_version(log, page.head().base);
         let (whole, page) = (page.head(), &self.page_allowance.part_to_apply(&self.store, log, page));
@@ -234,7 +254,7 @@ impl States {
         let floor = if self.store.is_about_to_end(log, head.floor) { 0 } else { head.floor };
         let (needed, complete) = (record.needed_after(floor), record.complete);
         let awaited = if cx.is_member() { end_to_await(record, &head, floor) } else { None };
-        let (arrival, shows_gap) = (Arrival { sender, log, page }, head.base > needed || awaited.is_some());
+        let (arrival, shows_gap) = (Arrival { source, log, page }, head.base > needed || awaited.is_some());
         if shows_gap || self.gaps.find(head.owner, head.life).is_some() {
             return self.apply_page_with_gaps(cx, members, arrival, needed, awaited.unwrap_or(head.base).max(needed));
         }
@@ -267,7 +287,7 @@ impl States {
         needed: u64,
         known: u64,
     ) -> PageResult {
-        let Arrival { sender, log, page } = arrival;
+        let Arrival { source: PageSource { sender, .. }, log, page } = arrival;
         let (now, head) = (cx.now(), page.head());
         cx.counters.state_gaps += u64::from(head.base > needed);
         let root = self.root();
@@ -320,9 +340,8 @@ impl States {
         reused_versions: &ReusedVersions,
         watermark: Watermark,
     ) -> Option<PageResult> {
-        let Arrival { sender, log, page } = arrival;
-        let head = page.head();
-        let source = source_of(members, sender);
+        let Arrival { source, log, page } = arrival;
+        let (sender, head) = (source.sender, page.head());
         let mut any_new = false;
         let advances = watermark == Watermark::Advances;
         let fills_holes = !advances && self.store.log(log).id().kind() != LogKind::Named;
@@ -514,12 +533,6 @@ fn is_gone(log: &Log, draft: &Draft<'_>) -> bool {
 pub(crate) fn is_expired(cx: &Context, draft: &Draft<'_>, age: Span) -> bool {
     draft.ttl_ms > 0 && age >= Span::millis(u64::from(draft.ttl_ms))
         || draft.nature.removed && age >= cx.params.tombstone_retention
-}
-
-/// Returns the facts about a page that are needed to apply each of its entries.
-fn source_of(members: &Members, sender: Sender) -> PageSource {
-    let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
-    PageSource { sender, transit: rtt.unwrap_or(Span::ZERO) / 2 }
 }
 
 /// Whether the owner can have written a page that ends with the version `upto`. `held` is the slot of the log, if
