@@ -163,6 +163,11 @@ impl Fences {
         self.former_count.map_or(self.electorate.seen(), |(seen, _)| seen)
     }
 
+    /// Whether this node has the present tag of the voters, or still has a seat.
+    pub(crate) fn is_voter(&self) -> bool {
+        self.electorate.up().contains(LOCAL_SLOT)
+    }
+
     /// Whether a member has a seat although the member table has forgotten it, and it was not removed.
     pub(crate) fn has_forgotten_voters(&self, members: &Members) -> bool {
         self.electorate.forgotten(members).next().is_some()

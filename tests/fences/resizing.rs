@@ -395,3 +395,20 @@ fn the_first_seats_need_all_declared_voters() {
         site.expect_seats(&[hosts[0], hosts[1], third]);
     }
 }
+
+#[test]
+fn a_voter_by_a_new_tag_counts_itself_while_it_is_cut_off() {
+    play(3, |site, old| {
+        old.iter().for_each(|host| site.world.set_tags(*host, &[TAG, ("tier", "next")]).expect("a good tag"));
+        site.declare(&voters(3).with_tag("tier", "next"));
+        old.iter().for_each(|host| site.world.set_tags(*host, &[("tier", "next")]).expect("a good tag"));
+        site.expect_seats(old);
+        site.watched.retain(|host| *host != old[0]);
+        site.world.network.partition(&[&site.watched, &old[..1]]);
+        for _ in 0..100 {
+            site.run(Span::millis(100));
+            assert_ne!(site.world.node(old[0]).and_then(|node| node.seen_voters()).map(|seen| seen.up), Some(0));
+        }
+        assert_eq!(site.standing(old[0]), Standing::Minority);
+    });
+}

@@ -14,14 +14,13 @@ impl Node {
     #[doc(hidden)]
     #[must_use]
     pub fn seen_voters(&self) -> Option<SeenVoters> {
-        let seen = self.fences.as_ref()?.seen_voters();
+        let fences = self.fences.as_ref()?;
+        let seen = fences.seen_voters();
         if self.cut_off.reached().is_none() {
             return Some(seen);
         }
         // No member answers, although the table holds them as up.
-        let tags = self.members.table.entry(crate::members::LOCAL_SLOT).tags();
-        let is_voter = self.cx.params.voters.as_ref().is_some_and(|voters| voters.include(tags));
-        Some(SeenVoters { up: seen.up.min(is_voter.into()), ..seen })
+        Some(SeenVoters { up: seen.up.min(fences.is_voter().into()), ..seen })
     }
 
     /// Returns the members that have a *seat*: those in the list on which the voters have agreed, as far as this node
