@@ -58,9 +58,9 @@ targets[crash]='11 12 13'
 crash() {
     local n
     with_voters 3
+    configure 'join = ["n11", "n12"]'
     # Without its folder, a voter that restarts beside a dead one could not get its seat back.
-    configure 'join = ["n11", "n12"]' 'data_dir = "/tmp/data"'
-    for n in 11 12 13; do start "$n"; done
+    for n in 11 12 13; do start "$n" --data-dir /tmp/data; done
     all_see 3
     stop 13 KILL
     claim "BruitMemberFailed fires" fires 4 BruitMemberFailed
@@ -70,10 +70,10 @@ crash() {
     claim "BruitMemberFailed ends" ends 2 BruitMemberFailed
     claim "BruitMemberMissing takes its place" fires 5 BruitMemberMissing
     claim "the log names the member" logs 11 'n13 .*failed'
-    for n in 11 12; do restart "$n"; done
+    for n in 11 12; do restart "$n" --data-dir /tmp/data; done
     sleep 30
     claim "the alert outlasts a restart of the other agents" is_firing BruitMemberMissing
-    start 13
+    start 13 --data-dir /tmp/data
     claim "all alerts end when the member is back" ends 3 '.*'
 }
 
