@@ -239,7 +239,7 @@ replace_with_other_name() {
 
 replace_most_voters() {
     lose 2 6 && is_dead host-2 && is_dead host-6 &&
-        quietly on 1 "bruit wait --standing minority --timeout 120s; $(command_in_manual partitions 'bruit force-voters-gone')" &&
+        quietly on 1 "bruit wait --standing minority --timeout 120s; $(command_in_manual changes 'bruit force-voters-gone')" &&
         add_member 7 && add_member 8 && quietly on 1 'bruit remove host-2; bruit remove host-6' && voters_are 3 3 && has_all_keys
 }
 
