@@ -175,8 +175,8 @@ impl<'a> Reader<'a> {
     /// those that are hidden, cancelled, or in a checkpoint that is not installed.
     #[inline(always)]
     pub(crate) fn held_at(self, slot: EntrySlot) -> Option<Held<'a>> {
-        self.decoded(slot)
-            .filter(|held| !self.installed.hides(held.stamp.log(), slot) && !self.store.is_entry_hidden(slot))
+        let held = self.decoded(slot)?;
+        if self.installed.hides(held.stamp.log(), slot) || self.store.is_entry_hidden(slot) { None } else { Some(held) }
     }
 
     /// Like [`Self::held_at`], but also for hidden entries and all checkpoints.
