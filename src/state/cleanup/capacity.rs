@@ -430,8 +430,16 @@ impl FullStore<'_> {
         if !self.cx.is_member() {
             return;
         }
+        self.take_removals(sender, log, page);
+    }
+
+    /// Carries out the removals of a page that is not stored, and asks for the other parts of its log that may have some.
+    pub fn take_removals(&mut self, sender: Sender, log: LogSlot, page: &WholePage<'_>) {
+        let (head, record) = (page.head(), *self.states.store.log(log));
         self.apply_unsets_in(sender, log, page);
-        let first = record.needed_after(head.floor);
+        // A tombstone that was forgotten before it arrived may have removed any earlier entry.
+        let first = if head.floor > record.complete { 0 } else { record.needed_after(head.floor) };
+        let until = self.cx.now() + self.members.settle_time();
         if (head.beyond > 0 || first < head.base)
             && let Some(after) = self.states.scans.begin(self.cx.now(), record.id(), first, until)
         {
@@ -440,7 +448,7 @@ impl FullStore<'_> {
     }
 
     /// Carries out the tombstones and unsets of a page that lie above the watermark, without storing them.
-    pub fn apply_unsets_in(&mut self, sender: Sender, log: LogSlot, page: &WholePage<'_>) {
+    fn apply_unsets_in(&mut self, sender: Sender, log: LogSlot, page: &WholePage<'_>) {
         let id = self.states.store.log(log).id();
         if self.states.scans.advance(id, &page.head()) {
             ask_for_rest(self.cx, sender, id, page.head().upto);

@@ -303,8 +303,9 @@ impl States {
             }
             let stop = if cx.life.refused_at.is_some() && self.store.log(log).id().kind().is_of_writer() {
                 // A full store has no room for entries that would have to wait, and cannot wait for omitted ones.
+                self.gaps.forget_log(id);
                 apply_removals(self, cx, log, page, &mut reused_versions);
-                self.full_store(cx, members).apply_unsets_in(sender, log, page);
+                self.full_store(cx, members).take_removals(sender, log, page);
                 None
             } else {
                 self.apply_page(cx, members, arrival, &reused_versions, Watermark::Stays)
