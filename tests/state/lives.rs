@@ -2,8 +2,9 @@
 
 use core::time::Duration;
 
-use bruit::{Config, Span, Write};
-use bruit_sim::Death;
+use bruit::internals::wire::Kind;
+use bruit::{Class, Config, Span, Write};
+use bruit_sim::{Death, Fate};
 
 use super::support::{Cluster, converged, durable, held, own, removed, replicas, value_at, write};
 
@@ -52,6 +53,20 @@ fn a_new_generation_wins_with_a_lower_version() {
     for host in &hosts {
         assert_eq!(value_at(&world, *host, hosts[2], "config").as_deref(), Some("new"));
     }
+}
+
+#[test]
+fn a_write_that_overtakes_the_news_of_its_generation_wins() {
+    let (mut world, hosts) = replicas(1, 3, &Config::default(), 0);
+    for _ in 0..20 {
+        write(&mut world, hosts[2], own("load", "old")).expect("taken");
+    }
+    world.run_for(Span::secs(5));
+    world.meddle(Some(Box::new(|passing| if passing.has(Kind::StatePage) { Fate::Pass } else { Fate::Drop })));
+    world.set_tags(hosts[2], &[("role", "new")]).expect("a short tag");
+    write(&mut world, hosts[2], Write { class: Class::Urgent, ..own("load", "new") }).expect("taken");
+    world.run_for(Span::millis(200));
+    assert_eq!(value_at(&world, hosts[0], hosts[2], "load").as_deref(), Some("new"));
 }
 
 #[test]
