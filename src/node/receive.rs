@@ -15,9 +15,9 @@ use super::extensions::check_one;
 use crate::context::Sender;
 use crate::members::updates::apply::UpdateSource;
 use crate::seal::{Dropped, SealDrop};
-use crate::state::PageResult;
 use crate::state::messages::state_piece::StatePiece;
-use crate::types::{BootId, ClusterKey, DropReason, Phase};
+use crate::state::{PageAllowance, PageResult, PageSource};
+use crate::types::{BootId, ClusterKey, DropReason, Phase, Span};
 use crate::wire::{
     Binding, Datagram, Header, Kind, Listing, MAX_MAX_DATAGRAM, PROTOCOL, Profile, RawClaim, Section, Sections, State,
 };
@@ -177,7 +177,7 @@ impl Node {
     fn on_sections(&mut self, mut sender: Sender, sections: Sections<'_>, counts: bool) -> bool {
         let mut seen = Seen { via: UpdateSource::Gossip { from: sender.slot }, is_page: false, is_fast: false };
         let mut has_extensions = false;
-        self.states.begin_pages();
+        self.states.page_allowance = PageAllowance::FULL;
         for section in sections {
             if counts && let Some(kind) = section.kind() {
                 self.cx.counters.received_one(kind);
@@ -274,7 +274,8 @@ impl Node {
             }
             Section::StateWants(wants) => self.states.on_state_wants(&mut self.cx, *sender, wants),
             Section::StatePage(page) => {
-                let result = self.states.on_state_page(&mut self.cx, &self.members, *sender, &page);
+                let source = PageSource::new(&self.members, *sender, Span::ZERO);
+                let result = self.states.on_state_page(&mut self.cx, &self.members, source, &page);
                 self.after_page(sender, result);
             }
             Section::StateSpan(span) => {

@@ -52,7 +52,8 @@ pub(crate) use keys::write::{COMMIT_KEY, MARKER_KEY};
 pub(crate) use keys::write_all::{AttributeChange, WriteAll, check_attribute};
 pub use shared::values::{SharedContribution, SharedValue};
 pub use shared::{SharedOp, SharedWrite};
-pub(crate) use spread::receive_pages::PageResult;
+pub(crate) use spread::page_allowance::PageAllowance;
+pub(crate) use spread::receive_pages::{PageResult, PageSource};
 pub use store::Stamp;
 pub use surveys::survey::{Coverage, Inability};
 
@@ -108,7 +109,7 @@ pub(crate) struct States {
     /// The chain of overwritten values that the jobs are dropping.
     descent: Descent,
     forgetting: Forgetting,
-    page_allowance: spread::receive_pages::PageAllowance,
+    pub page_allowance: PageAllowance,
     scans: Scans,
     returns: Returns,
     /// Set when a log has had to give way to a checkpoint, until the node has noted that it lacks entries.
@@ -207,7 +208,7 @@ impl States {
             garbage: Garbage::new(Store::log_slots(limits)),
             descent: Descent::default(),
             forgetting: Forgetting::default(),
-            page_allowance: spread::receive_pages::PageAllowance::default(),
+            page_allowance: PageAllowance::FULL,
             scans: Scans::default(),
             returns: Returns::default(),
             has_given_way: false,

@@ -54,8 +54,6 @@ pub(crate) struct Forgetting {
     /// The slot at which the next sample begins.
     next_sample: EntrySlot,
     pass: Option<Pass>,
-    /// The work that has freed room at once, in the unit of a [`Budget`]. It lets a datagram bound its work.
-    pub work: u64,
 }
 
 /// One of two passes over the tombstones. The first finds the oldest, and the second forgets.
@@ -277,7 +275,7 @@ impl States {
     }
 
     /// Makes room for the write of another member, which will replace the entries in the slots `replaced`. Returns
-    /// whether there is room. There may be more later if this node [has searched enough](Self::has_searched_enough).
+    /// whether there is room. There may be more later if the datagram has had its [allowance](crate::state::PageAllowance).
     pub(crate) fn make_room_to_hold(
         &mut self,
         cx: &mut Context,
@@ -290,7 +288,7 @@ impl States {
         let is_of_writer = |slot: &EntrySlot| self.store.log(self.store.get(*slot).log()).id().kind().is_of_writer();
         let may_evict = !replaced.iter().any(is_of_writer);
         while !self.has_room_to_receive(cx, draft, replaced) {
-            if self.has_searched_enough(cx) {
+            if self.page_allowance.has_searched_enough(cx) {
                 return false;
             }
             let has_freed = self.free_room(cx, members, replaced)
@@ -317,14 +315,14 @@ impl States {
     /// once nothing depends on it any more.
     pub(crate) fn free_room(&mut self, cx: &mut Context, members: &Members, kept: &Replaced) -> bool {
         if Garbage::free_one(self, cx) {
-            self.forgetting.work += u64::from(Budget::CHANGE);
+            self.page_allowance.room.spend(Budget::CHANGE);
             return true;
         }
         let keys = Reader { store: &self.store, estimates: &self.estimates, installed: &self.installed };
         let mut samples = (1..=SAMPLES_MAX).map(|taken| (taken, self.forgetting.sample(keys, cx, members, kept)));
         // A search in vain does not count, so that it always ends in a refusal.
         let (taken, sample) = samples.find(|(_, sample)| !sample.is_empty()).unwrap_or_default();
-        self.forgetting.work += (taken * SAMPLE + sample.len() * Budget::CHANGE as usize) as u64;
+        self.page_allowance.room.spend((taken * SAMPLE) as u32 + sample.len() as u32 * Budget::CHANGE);
         sample.iter().for_each(|slot| self.forget_removal(cx, *slot));
         if self.forgetting.pass.is_some() {
             self.jobs.wake(cx);

@@ -16,7 +16,7 @@ use crate::snapshot::{Kind, RECORD_HEAD, RawLog, RawRemoval, close, put};
 use crate::state::join::bootstrap::FirstCopy;
 use crate::state::spread::receive_pages::{PageResult, is_expired};
 use crate::state::store::{Born, Budget, CopiedLog, Log, LogCursor, Stamp, Store};
-use crate::state::{MemberRequests, States};
+use crate::state::{MemberRequests, PageAllowance, PageSource, States};
 use crate::types::{Instant, NodeId, Span};
 use crate::wire::{RawSequence, RawStatePage, StateHead, StatePage, TTL_LEN};
 
@@ -209,8 +209,8 @@ impl States {
         }
         let sender = Sender { addr: members.table.addr(LOCAL_SLOT), id: cx.me.id, boot: cx.me.boot, slot: None };
         let StateHead { owner, life: generation, .. } = page.head();
-        self.begin_pages();
-        let result = self.on_state_page(cx, members, sender, page);
+        self.page_allowance = PageAllowance::FULL;
+        let result = self.on_state_page(cx, members, PageSource::new(members, sender, Span::ZERO), page);
         if let Some(log) = self.store.find_log(owner, generation).filter(|log| self.store.log(*log).is_ephemeral()) {
             self.store.log_mut(log).is_old = true;
         }

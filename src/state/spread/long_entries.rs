@@ -189,7 +189,7 @@ impl States {
         let whole = StatePage::of_one_entry(&page[..self.assembly.page_len]);
         cx.counters.state_corrupt += u64::from(whole.is_none());
         let source = PageSource::new(members, sender, now.since(self.assembly.age_at));
-        let result = whole.map_or(PageResult::Damaged, |whole| self.take_page(cx, members, source, &whole));
+        let result = whole.map_or(PageResult::Damaged, |whole| self.on_state_page(cx, members, source, &whole));
         (self.assembly.page, self.assembly.page_id) = (page, None);
         let gaps = &mut self.gaps;
         let requested =

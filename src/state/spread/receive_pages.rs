@@ -24,39 +24,12 @@ use crate::state::store::{Born, HEADER_KEY, Log, LogId, LogKind, MAYBE_REMOVED, 
 use crate::types::{Class, NodeId, Span};
 use crate::wire::{Checks, Draft, RawSequence, StateEntry, StateHead, StatePage, WholePage};
 
-/// In a crowded store, the pages of a datagram end after this much [work](crate::state::store::Budget) for their room. Their
-/// rest is fetched again.
-const WORK_FOR_ROOM_MAX: u64 = 384;
-
 /// The maximum distance of a received version from the [watermark](crate::state). A higher version is taken for
 /// corrupt: even an owner that writes a million keys a second needs 12 days to get so far ahead.
 const PLAUSIBLE_AHEAD: u64 = 1 << 40;
 
 /// A page drops this many of the entries that it omits. A job drops the others.
 const DROPS_AT_ONCE: u32 = 12;
-
-/// The maximum number of entries that the pages of one datagram remove, besides one for each page and each of its entries.
-const OMITTED_MAX: usize = 64;
-
-/// The work that the pages of the present datagram may still cause, besides that for their own entries.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct PageAllowance {
-    omitted: usize,
-    /// The work for room, counted since the start, after which no more is done.
-    room_until: u64,
-}
-
-impl PageAllowance {
-    /// Returns the beginning of a page that omits no more of the entries held here than is allowed. Any beginning of a page
-    /// is a page, and the rest is requested again.
-    fn part_to_apply<'a>(&mut self, store: &Store, log: LogSlot, page: &WholePage<'a>) -> WholePage<'a> {
-        let (StateHead { base, upto, .. }, free) = (page.head(), page.len() + 1);
-        let versions = store.entries_after(log, base).map(|slot| store.get(slot).version());
-        let mut held = versions.take_while(|version| *version <= upto);
-        self.omitted -= held.by_ref().take(free + self.omitted).count().saturating_sub(free);
-        held.next().map_or(*page, |too_many| page.up_to(too_many - 1))
-    }
-}
 
 /// Whether applying a page raises the version up to which its log has no gap (the watermark).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +42,7 @@ enum Watermark {
 
 /// The sender of a page, with the facts about the page that are needed to apply each of its entries.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct PageSource {
+pub(crate) struct PageSource {
     sender: Sender,
     /// The estimated time for which the page was on its way.
     transit: Span,
@@ -77,7 +50,7 @@ pub(super) struct PageSource {
 
 impl PageSource {
     /// Describes a page whose ages have arrived `waited` ago. They have travelled for half a round trip, if that is known.
-    pub(super) fn new(members: &Members, sender: Sender, waited: Span) -> Self {
+    pub(crate) fn new(members: &Members, sender: Sender, waited: Span) -> Self {
         let rtt = sender.slot.and_then(|slot| members.table.contact(slot).rtt.smoothed());
         Self { sender, transit: rtt.unwrap_or(Span::ZERO) / 2 + waited }
     }
@@ -119,31 +92,9 @@ enum EntryResult {
 }
 
 impl States {
-    /// Renews the allowance for pages. Call this before each datagram, and before each page of a snapshot.
-    pub(crate) const fn begin_pages(&mut self) {
-        self.page_allowance =
-            PageAllowance { omitted: OMITTED_MAX, room_until: self.forgetting.work + WORK_FOR_ROOM_MAX };
-    }
-
-    /// Whether the present datagram has had all its work for room.
-    pub(crate) fn has_searched_enough(&self, cx: &Context) -> bool {
-        self.forgetting.work > self.page_allowance.room_until && cx.is_member()
-    }
-
     /// Applies a page. The watermark of the log advances only if no version before the page is missing (rule R10 in
     /// `docs/development.md`).
     pub(crate) fn on_state_page(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        sender: Sender,
-        page: &StatePage<'_>,
-    ) -> PageResult {
-        self.take_page(cx, members, PageSource::new(members, sender, Span::ZERO), page)
-    }
-
-    /// Like [`Self::on_state_page`], also for a page that was reassembled.
-    pub(super) fn take_page(
         &mut self,
         cx: &mut Context,
         members: &Members,
@@ -432,7 +383,7 @@ impl States {
             return EntryResult::Early;
         }
         if !self.make_room_to_hold(cx, members, id, draft, &replaced) {
-            return if self.has_searched_enough(cx) { EntryResult::Early } else { EntryResult::NoRoom };
+            return if self.page_allowance.has_searched_enough(cx) { EntryResult::Early } else { EntryResult::NoRoom };
         }
         let may_overwrite = draft.nature.shared || !replaced.is_empty();
         let is_late = cx.is_member() && self.reader().repeats_dropped_part(log, draft);
