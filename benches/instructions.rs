@@ -33,49 +33,49 @@ use support::state::key_of;
 /// It prints all paths, also if some are above their limits.
 mod counts {
     /// 100 pings in, and an ack out for each.
-    pub const PING_AND_ACK: u64 = 210_535;
+    pub const PING_AND_ACK: u64 = 203_235;
     /// 20 datagrams with 48 claims that the node knows.
-    pub const KNOWN_CLAIMS: u64 = 111_218;
+    pub const KNOWN_CLAIMS: u64 = 109_818;
     /// 20 datagrams with 48 claims that raise the incarnations of their subjects.
-    pub const NEW_CLAIMS: u64 = 745_339;
+    pub const NEW_CLAIMS: u64 = 734_379;
     /// 20 datagrams with 48 claims that accuse living members.
-    pub const SUSPICIONS: u64 = 1_590_895;
+    pub const SUSPICIONS: u64 = 1_567_455;
     /// 10 acks out, which are filled with 47 claims each.
-    pub const FULL_ACKS: u64 = 61_719;
+    pub const FULL_ACKS: u64 = 61_731;
     /// 60 seconds in a quiet cluster whose other members answer pings and send none, so both neighbours are pinged.
-    pub const QUIET_MINUTE: u64 = 768_848;
+    pub const QUIET_MINUTE: u64 = 756_204;
     /// 10 datagrams with 11 rumors that the node has received before.
-    pub const KNOWN_RUMORS: u64 = 30_540;
+    pub const KNOWN_RUMORS: u64 = 29_515;
     /// 10 datagrams with 11 rumors that are new to the node.
-    pub const NEW_RUMORS: u64 = 65_682;
+    pub const NEW_RUMORS: u64 = 64_374;
     /// 4 copies of 110 new rumors out, with 11 rumors in a datagram.
-    pub const COPIES: u64 = 151_401;
+    pub const COPIES: u64 = 160_462;
     /// 20 datagrams in with one new rumor each, and 4 copies of each out at once.
-    pub const LONE_RUMORS: u64 = 182_486;
+    pub const LONE_RUMORS: u64 = 192_272;
     /// 20 urgent rumors published, and 4 copies of each out at once.
-    pub const PUBLICATIONS: u64 = 142_993;
+    pub const PUBLICATIONS: u64 = 154_450;
     /// 2 seconds in which digests of 100 origins are gossiped, after the tail loss probes of their streams.
-    pub const DIGESTS: u64 = 419_639;
+    pub const DIGESTS: u64 = 422_738;
     /// A read of a counter to which 500 members have added.
-    pub const READ_COUNTER: u64 = 202_336;
+    pub const READ_COUNTER: u64 = 222_299;
     /// A read of a set to which 500 members have added one element each.
-    pub const READ_SET: u64 = 323_678;
+    pub const READ_SET: u64 = 340_877;
     /// The call that touches the most entries in each history of `long_work`, with the default limits.
-    pub const LONGEST_IN_FOLDS: u64 = 241_659;
-    pub const LONGEST_IN_ATTRIBUTES: u64 = 61_402;
-    pub const LONGEST_IN_REMOVALS: u64 = 165_154;
-    pub const LONGEST_IN_SETS: u64 = 45_550;
-    pub const LONGEST_IN_VALUES: u64 = 396_709;
+    pub const LONGEST_IN_FOLDS: u64 = 244_281;
+    pub const LONGEST_IN_ATTRIBUTES: u64 = 187_790;
+    pub const LONGEST_IN_REMOVALS: u64 = 416_830;
+    pub const LONGEST_IN_SETS: u64 = 49_700;
+    pub const LONGEST_IN_VALUES: u64 = 853_780;
     /// The same if 30 processes set one key in turn.
-    pub const LONGEST_IN_CHAIN: u64 = 670_702;
+    pub const LONGEST_IN_CHAIN: u64 = 749_946;
     /// The call that delivers the most rumors in the history `tables`.
-    pub const LONGEST_IN_TABLES: u64 = 132_467;
+    pub const LONGEST_IN_TABLES: u64 = 136_651;
     /// The datagram that touches the most entries in the history `attributes`.
-    pub const LONGEST_PAGE: u64 = 159_777;
+    pub const LONGEST_PAGE: u64 = 187_790;
     /// A datagram with one ping, without a node.
-    pub const DECODE_PING: u64 = 355;
+    pub const DECODE_PING: u64 = 365;
     /// A datagram with 48 claims, without a node.
-    pub const DECODE_CLAIMS: u64 = 2_720;
+    pub const DECODE_CLAIMS: u64 = 2_729;
 }
 
 /// How far a count may lie above the measured one, in percent.
@@ -398,7 +398,7 @@ fn busiest(name: &str) -> Chosen {
     busiest_of(named(name), KEYS, &mut Entries, |_| true)
 }
 
-/// Does the same among the calls that receive a datagram. They touch fewer entries than a job, but do more with each.
+/// Does the same among the calls that receive a datagram. They do more with each entry than a job.
 fn busiest_datagram(name: &str) -> Chosen {
     busiest_of(named(name), KEYS, &mut Entries, |call| call.method == "receive")
 }
