@@ -82,9 +82,10 @@ impl Names {
         self.outranked = may_tie.then_some((boot, now));
     }
 
-    /// Whether a refusal by this instance may have crossed one by this node.
+    /// Whether a refusal by this instance may have crossed one by this node. Two joiners can go on refusing each other.
     pub fn may_tie_with(&self, cx: &Context, boot: BootId) -> bool {
-        self.outranked.is_some_and(|(other, at)| other == boot && cx.now().since(at) <= cx.params.conflict_wait)
+        let is_recent = |at| !cx.is_member() || cx.now().since(at) <= cx.params.conflict_wait;
+        self.outranked.is_some_and(|(other, at)| other == boot && is_recent(at))
     }
 
     /// Returns the number that this node compares with a namesake: its rank, or its uptime while it is joining.
