@@ -18,6 +18,8 @@
 //! suffices for the unsets of others, which may lie behind any number of refused entries. So the node asks for the rest of such a
 //! log, and carries out its removals without storing them. The watermark stays, and everything is fetched again later.
 
+use core::ops::Range;
+
 use arrayvec::ArrayVec;
 
 use super::logs::Garbage;
@@ -386,6 +388,15 @@ impl Scans {
         scan.reached = (head.beyond > 0).then_some(head.upto);
         scan.pages_left = scan.pages_left.checked_sub(1).filter(|left| *left > 0).unwrap_or(WANTS_WINDOW);
         scan.reached.is_some() && scan.pages_left == WANTS_WINDOW
+    }
+
+    /// Goes on after an entry that is too long for a page, since an answer ends with its first piece.
+    pub fn pass_long_entry(&mut self, cx: &mut Context, sender: Sender, log: LogId, versions: Range<u64>) {
+        let ends_here = |scan: &&mut Scan| scan.log == log && scan.reached.is_some_and(|it| versions.contains(&it));
+        if let Some(scan) = self.0.iter_mut().find(ends_here) {
+            (scan.reached, scan.pages_left) = (Some(versions.end), WANTS_WINDOW);
+            ask_for_rest(cx, sender, log, versions.end);
+        }
     }
 }
 

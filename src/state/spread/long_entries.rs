@@ -156,6 +156,7 @@ impl States {
             Ok(log) => log,
             Err(result) => return result,
         };
+        self.scans.pass_long_entry(cx, sender, id, base..upto);
         if !self.gaps.needs_long_page(self.store.log(log), base, upto) {
             cx.counters.state_known += 1;
             return PageResult::Done;

@@ -545,7 +545,7 @@ fn apply_removals(
                 states.store.get_mut(slot).sends = SENDS_DONE;
             }
             reused_versions.extend((entry.check < draft.check).then_some(draft.version));
-        } else if shows_end(&states.store, page, slot) {
+        } else if shows_end(&states.store, page, slot) && !must_outlast_omission(states, cx, &head, slot) {
             if let Some(index) = gaps {
                 states.store.get_mut(slot).sends = MAYBE_REMOVED;
                 states.gaps.get_mut(index).has_maybe_removed = true;
@@ -559,6 +559,17 @@ fn apply_removals(
             }
         }
     }
+}
+
+/// Whether a full store keeps an omitted entry that counts, because a later page may have its successor. Up to its own
+/// floor, the pages of this node would otherwise make other members drop the entry too.
+fn must_outlast_omission(states: &States, cx: &Context, head: &StateHead, slot: EntrySlot) -> bool {
+    let (keys, entry) = (states.reader(), states.store.get(slot));
+    let log = states.store.log(entry.log());
+    cx.life.refused_at.is_some()
+        && entry.version() <= log.floor
+        && end_to_await(log, head, head.floor).is_some()
+        && keys.held_at(slot).is_some_and(|held| keys.counted(held).is_some())
 }
 
 /// Whether a page that omits an entry shows that it is gone.
