@@ -105,6 +105,8 @@ fn only_received_datagrams_count_as_heard() {
 fn stopped_nodes_free_their_port() {
     let a = start("a", &[], &Options { bind: crate::address_of(2), ..on_loopback() });
     wait_event(&a, "founded", |e| matches!(e, Event::Joined { .. }));
+    // A node founds its cluster before its first round.
+    until("the node has had a round", || io(&a.stats(), "rounds") > 0);
     a.stop();
     assert!(a.wait_stopped(PATIENCE));
     // Another test may just start a process, which has a copy of the socket for a moment.
