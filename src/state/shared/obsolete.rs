@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::events::Key;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::chains::Descent;
-use crate::state::encoding::Contribution;
+use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter};
 use crate::state::store::{Budget, EntryStage, FEW, Shape, Stamp};
 use crate::state::{Reader, States};
 use crate::types::{Class, Instant, MergeRule, NodeId, Span};
@@ -314,21 +314,41 @@ impl States {
     /// - The writer lists all that may still count, since the expired entry may never have reached another member.
     /// - The reachable member with the lowest id lists those that have not arrived there, in case the writer is gone.
     fn retract_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
-        let Some(held) = self.reader().held_at(expired).filter(|_| cx.is_member()) else { return };
+        let Some(held) = self.reader().held_at(expired) else { return };
         let is_own = self.writers.is_writable(&self.store, held.stamp.log());
-        if self.reader().targets_to_retract(held, is_own).next().is_none() || !is_own && !has_lowest_id(members) {
+        let has_targets = self.reader().targets_to_retract(held, is_own).next().is_some();
+        if !has_targets || !(is_own || cx.is_member() && has_lowest_id(members)) {
             return;
         }
         let (key, stamp) = (Key::of_entry(held.key), held.stamp);
-        let written = self.retract(cx, members, key.as_bytes(), Class::Normal, |states, writer| {
+        let name_targets = |states: &Self, writer: &mut ContributionWriter<'_>| {
             let keys = states.reader();
             let mut targets = keys.held_at(expired).into_iter().flat_map(|held| keys.targets_to_retract(held, is_own));
             targets.all(|stamp| writer.add_stamp(stamp).is_some())
-        });
-        match written {
-            Ok(retraction) => self.note_overwrite(stamp, retraction),
-            Err(_) => cx.counters.state_refused += 1,
+        };
+        match cx.is_member().then(|| self.retract(cx, members, key.as_bytes(), Class::Normal, name_targets)) {
+            Some(Ok(retraction)) => self.note_overwrite(stamp, retraction),
+            Some(Err(_)) | None if is_own => self.retract_in_place(cx, members, expired),
+            Some(Err(_)) | None => cx.counters.state_refused += 1,
         }
+    }
+
+    /// Replaces an expired write of this process by an entry with the same targets, but no value. That needs neither room nor
+    /// a new log, which a node lacks while it is full or joins again.
+    fn retract_in_place(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
+        let (mut scratch, keys) = (self.take_scratch(), self.reader());
+        let encoded = keys.held_at(expired).and_then(|held| {
+            // A retraction would uncover the values that the write has beaten by its time. An unset does not.
+            let retracts = held.head.rule != MergeRule::Latest || keys.is_superseded(&held);
+            let head = ContributionHead { absent: true, retracts, leaves_rule_open: false, ..held.head };
+            let mut writer = ContributionWriter::with(&head, &mut scratch, &[])?;
+            held.named_stamps().try_for_each(|stamp| writer.add_stamp(stamp))?;
+            Some((Key::of_entry(held.key), writer.len()))
+        });
+        if let Some((key, len)) = encoded {
+            self.cleaner(cx, members).rewrite_own(expired, key.as_bytes(), Some(&scratch[..len]));
+        }
+        self.scratch = scratch;
     }
 
     /// Replaces a contribution of this process by a tombstone. Returns whether that was possible.

@@ -1,7 +1,7 @@
 //! Tests that a key does not depend on who has heard of it, or of its unset.
 
 use bruit::internals::Rng;
-use bruit::{Class, Config, MergeRule, SharedOp, SharedWrite, Span};
+use bruit::{Class, Config, MergeRule, Node, Phase, SharedOp, SharedWrite, Span};
 use bruit_sim::{Death, HostId};
 
 use super::{all_see, op, seen, set, with};
@@ -131,5 +131,39 @@ fn a_confirmed_overwrite_that_has_expired_leaves_no_former_value() {
         for host in &hosts[..2] {
             assert_ne!(seen(&world, *host, "k"), "old", "seed {seed}, {rule:?}");
         }
+    }
+}
+
+/// The writer has lost its name when its overwrite expires, so it is no member and may open no log.
+#[test]
+fn an_overwrite_that_expires_during_a_rejoin_leaves_no_former_value() {
+    for (seed, rule) in (0..4).flat_map(|seed| [MergeRule::Conflict, MergeRule::Latest].map(|rule| (seed, rule))) {
+        let (mut world, hosts) = replicas(seed, 3, &Config::default(), 0);
+        let (writer, case) = (hosts[2], format!("seed {seed}, {rule:?}"));
+        let phase = |world: &Cluster| world.node(writer).map(Node::phase);
+        write(&mut world, hosts[0], with(rule, set("k", "old")));
+        world.run_for(Span::secs(10));
+        cut_off_last(&mut world, &hosts);
+        world.run_for(Span::secs(30));
+        let successor = world.start(&world.spec(writer).clone(), &[world.addr(hosts[0])]).expect("a good spec");
+        world.network.partition(&[&[hosts[0], hosts[1], successor], &[writer]]);
+        world.run_for(Span::secs(5));
+        let brief = SharedWrite { wall_ms: world.wall_clock_ms(writer), ..with(rule, set("k", "new")) };
+        world.write_shared_with_ttl(writer, &brief, Span::secs(30)).expect("there is room");
+        world.network.heal();
+        world.run_until(Span::secs(29), |world| phase(world) == Some(Phase::Joining)).expect("it yields");
+        world.run_for(Span::secs(30));
+        let node = world.node(writer).expect("it runs");
+        assert!(node.shared_contributions(b"k").any(|it| it.absent), "{case}");
+        assert_eq!(seen(&world, hosts[0], "k"), "old", "{case}");
+
+        world.crash(successor, Death::Silent);
+        world.run_until(Span::secs(300), |world| phase(world) == Some(Phase::Joined)).expect("the name is free");
+        world.survey(writer, world.node(writer).expect("it runs").last_write()).expect("a member asks");
+        let is_held = |world: &Cluster| world.node(writer).and_then(|it| it.coverage()).is_some_and(|it| it.held == 3);
+        assert!(world.run_until(Span::secs(20), is_held).is_some(), "{case}");
+        world.crash(writer, Death::Silent);
+        world.run_for(Span::secs(30));
+        assert!(hosts[..2].iter().all(|host| ["absent", "unknown"].contains(&&*seen(&world, *host, "k"))), "{case}");
     }
 }

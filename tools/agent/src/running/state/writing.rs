@@ -43,7 +43,7 @@ pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Wr
     let must_keep = outlives_agent && !asked.quick && waiting.is_none();
     let kept = must_keep.then(|| keep(&replica.handle, asked.timeout_ms)).transpose()?;
     let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;
-    // The node retracts the value before an expired write, but not while it is full or joining. So do not rely on that.
+    // A member can confirm an expired write a moment before it has the retraction of the former value.
     if held.as_ref().is_some_and(|held| held.met) && ttl.is_some_and(|ttl| began.elapsed() >= ttl) {
         let cause = "the write is made, but has expired before it was confirmed; the former value can return if this agent crashes";
         return Err(Failure::new(Code::NotMet, cause).advise("give a longer time to live"));
