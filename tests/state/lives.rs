@@ -56,17 +56,21 @@ fn a_new_generation_wins_with_a_lower_version() {
 }
 
 #[test]
-fn a_write_that_overtakes_the_news_of_its_generation_wins() {
+fn a_late_write_of_a_former_generation_loses() {
     let (mut world, hosts) = replicas(1, 3, &Config::default(), 0);
+    let (owner, urgent) = (hosts[2], |value| Write { class: Class::Urgent, ..own("load", value) });
+    world.meddle(Some(Box::new(|passing| if passing.has(Kind::StatePage) { Fate::Hold } else { Fate::Pass })));
     for _ in 0..20 {
-        write(&mut world, hosts[2], own("load", "old")).expect("taken");
+        write(&mut world, owner, urgent("old")).expect("taken");
     }
-    world.run_for(Span::secs(5));
-    world.meddle(Some(Box::new(|passing| if passing.has(Kind::StatePage) { Fate::Pass } else { Fate::Drop })));
-    world.set_tags(hosts[2], &[("role", "new")]).expect("a short tag");
-    write(&mut world, hosts[2], Write { class: Class::Urgent, ..own("load", "new") }).expect("taken");
-    world.run_for(Span::millis(200));
-    assert_eq!(value_at(&world, hosts[0], hosts[2], "load").as_deref(), Some("new"));
+    world.run_for(Span::millis(50));
+    world.meddle(None);
+    world.set_tags(owner, &[("role", "new")]).expect("a short tag");
+    write(&mut world, owner, urgent("new")).expect("taken");
+    world.run_for(Span::secs(1));
+    assert!(world.release() > 0);
+    let is_wrong = |world: &Cluster| value_at(world, hosts[0], owner, "load").as_deref() != Some("new");
+    assert_eq!(world.run_until(Span::secs(5), is_wrong), None);
 }
 
 #[test]
