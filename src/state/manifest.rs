@@ -7,7 +7,8 @@
 //!
 //! ```text
 //! line   0  stamp of the last write that the leader had, 18 bytes
-//!       18  0 folded, 1 kept, n + 1 folded n checkpoints ago; plus 128 if the log had no total left u8
+//!       18  0 folded, 1 kept, n + 1 folded n checkpoints ago u8
+//!       19  the totals that the leader had in a folded log, or 0 u32. The lines of old data folders end before this
 //! seal   0  id of the parent, or zeros, 12 bytes   12  lines u32   16  named lines u32   20  lines in an entry u32
 //! ```
 
@@ -15,6 +16,7 @@ use super::store::{Budget, LogId, LogKind, Stamp, Store};
 use crate::bounded::{EntrySlot, LogSlot, Marks};
 use crate::config::Limits;
 use crate::types::NodeId;
+use crate::wire::shared_hash;
 
 /// The key of a checkpoint's last entry (its seal), which marks the checkpoint as complete.
 pub const SEAL_KEY: &[u8] = b"\0seal";
@@ -28,6 +30,26 @@ pub enum Fate {
     Kept = 1,
 }
 
+/// Identifies a set of totals in one log, by a sum of the hashes of their versions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals(u32);
+
+impl Totals {
+    /// The empty set. The default stands for one that is not known.
+    pub const NONE: Self = Self(1);
+
+    #[must_use]
+    pub fn with(self, version: u64) -> Self {
+        Self(self.0.wrapping_add(shared_hash(&version.to_le_bytes()).as_u64() as u32))
+    }
+
+    /// Whether this set may have a total that `other` lacks.
+    #[must_use]
+    pub fn may_exceed(self, other: Self) -> bool {
+        self != Self::NONE && self != other
+    }
+}
+
 /// The record of one source log of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Line {
@@ -37,19 +59,17 @@ pub struct Line {
     pub fate: Fate,
     /// The number of manifests that have repeated the line since the log was folded. It saturates.
     pub repeats: u8,
-    /// Whether this is a folded log of totals in which the leader had none left.
-    pub was_empty: bool,
+    /// For a folded log of totals: those that the leader had in it.
+    pub totals: Totals,
 }
 
 impl Line {
     /// The length of an encoded line in bytes.
-    pub const LEN: usize = Stamp::LEN + 1;
-    /// The bit of the last byte for [`Self::was_empty`].
-    const EMPTY: u8 = 1 << 7;
+    pub const LEN: usize = Stamp::LEN + 5;
 
     #[must_use]
     pub const fn new(upto: Stamp, fate: Fate) -> Self {
-        Self { upto, fate, repeats: 0, was_empty: false }
+        Self { upto, fate, repeats: 0, totals: Totals(0) }
     }
 
     /// Returns the line about a folded log as the next manifest has it.
@@ -60,24 +80,34 @@ impl Line {
 
     #[must_use]
     pub fn to_bytes(self) -> [u8; Self::LEN] {
-        let fate = if self.repeats == 0 { self.fate as u8 } else { self.repeats.saturating_add(1).min(!Self::EMPTY) };
-        let mut bytes = [if self.was_empty { fate | Self::EMPTY } else { fate }; Self::LEN];
+        let mut bytes = [if self.repeats == 0 { self.fate as u8 } else { self.repeats.saturating_add(1) }; Self::LEN];
         bytes[..Stamp::LEN].copy_from_slice(&self.upto.to_bytes());
+        bytes[Stamp::LEN + 1..].copy_from_slice(&self.totals.0.to_le_bytes());
         bytes
     }
 
-    fn nth_in(encoded: &[u8], nth: u32) -> Option<Self> {
-        encoded.as_chunks().0.get(nth as usize).map(Self::from_bytes)
-    }
-
-    fn from_bytes([upto @ .., last]: &[u8; Self::LEN]) -> Self {
-        let fate = last & !Self::EMPTY;
-        Self {
+    fn read(encoded: &[u8]) -> Option<Self> {
+        let ([upto @ .., fate], rest) = encoded.split_first_chunk::<{ Stamp::LEN + 1 }>()?;
+        Some(Self {
             upto: Stamp::from_bytes(upto),
-            fate: if *last == Fate::Kept as u8 { Fate::Kept } else { Fate::Folded },
+            fate: if *fate == Fate::Kept as u8 { Fate::Kept } else { Fate::Folded },
             repeats: fate.saturating_sub(1),
-            was_empty: last & Self::EMPTY != 0,
-        }
+            totals: Totals(rest.first_chunk().map_or(0, |totals| u32::from_le_bytes(*totals))),
+        })
+    }
+}
+
+/// The lines in one entry of a manifest. All have the same length.
+#[derive(Clone, Copy)]
+struct Lines<'a> {
+    encoded: &'a [u8],
+    count: u32,
+}
+
+impl Lines<'_> {
+    fn get(self, nth: u32) -> Option<Line> {
+        let len = self.encoded.len().checked_div(self.count as usize)?;
+        Line::read(self.encoded.get(nth as usize * len..)?.get(..len)?)
     }
 }
 
@@ -146,12 +176,14 @@ impl Checkpoint {
         if index >= self.seal.lines {
             return None;
         }
-        Line::nth_in(self.lines_in(store, index / self.seal.lines_in_entry)?, index % self.seal.lines_in_entry)
+        self.lines_in(store, index / self.seal.lines_in_entry)?.get(index % self.seal.lines_in_entry)
     }
 
-    /// Returns the encoded lines in one entry of the manifest.
-    fn lines_in<'a>(&self, store: &'a Store, entry: u32) -> Option<&'a [u8]> {
-        store.find(self.id.owner, &manifest_key(entry)).map(|slot| store.value(slot))
+    /// Returns the lines in one entry of the manifest. The index must be that of an entry.
+    fn lines_in<'a>(&self, store: &'a Store, entry: u32) -> Option<Lines<'a>> {
+        let Seal { lines, lines_in_entry, .. } = self.seal;
+        let encoded = store.value(store.find(self.id.owner, &manifest_key(entry))?);
+        Some(Lines { encoded, count: lines_in_entry.min(lines - entry * lines_in_entry) })
     }
 
     /// Returns the last line about a log up to an id. If an entry is missing, it may return an earlier line.
@@ -159,12 +191,11 @@ impl Checkpoint {
     /// It searches for the entry first, and then within it. So a million lines take 15 lookups in the store.
     #[must_use]
     pub fn last_line_up_to(&self, store: &Store, log: LogId) -> Option<Line> {
-        let Seal { lines, lines_in_entry, .. } = self.seal;
-        let up_to = |encoded: &[u8], nth| Line::nth_in(encoded, nth).filter(|line| line.upto.log() <= log);
-        let (entry, encoded) = last_found(lines.div_ceil(lines_in_entry), |entry| {
-            Some((entry, self.lines_in(store, entry).filter(|encoded| up_to(encoded, 0).is_some())?))
+        let up_to = |lines: Lines<'_>, nth| lines.get(nth).filter(|line| line.upto.log() <= log);
+        let lines = last_found(self.seal.lines.div_ceil(self.seal.lines_in_entry), |entry| {
+            self.lines_in(store, entry).filter(|lines| up_to(*lines, 0).is_some())
         })?;
-        last_found(lines_in_entry.min(lines - entry * lines_in_entry), |nth| up_to(encoded, nth))
+        last_found(lines.count, |nth| up_to(lines, nth))
     }
 
     /// Looks a log up in the checkpoint's list of source logs.
@@ -365,5 +396,26 @@ impl Ancestry {
             self.next_line += 1;
         }
         Some(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_are_read_with_and_without_their_totals() {
+        let upto = Stamp { owner: NodeId::from_u64(7), life: 3, version: 9 };
+        let lines = [0, 1, 200, 254].map(|repeats| Line {
+            repeats,
+            totals: Totals::NONE.with(2),
+            ..Line::new(upto, Fate::Folded)
+        });
+        for (len, totals) in [(Line::LEN, lines[0].totals), (Stamp::LEN + 1, Totals::default())] {
+            let encoded: Vec<_> = lines.iter().flat_map(|line| line.to_bytes().into_iter().take(len)).collect();
+            let read = (0..).map_while(|nth| Lines { encoded: &encoded, count: 4 }.get(nth));
+            assert!(read.eq(lines.map(|line| Line { totals, ..line })), "lines of {len} bytes");
+            assert!(totals.may_exceed(Totals::NONE));
+        }
     }
 }

@@ -5,14 +5,13 @@
 
 use crate::bounded::EntrySlot;
 use crate::config::Limits;
-use crate::context::Context;
 use crate::events::{Key, Notice};
 use crate::measure::Counters;
 use crate::state::Reader;
 use crate::state::encoding::DurableKey;
 use crate::state::manifest::{Checkpoint, Line, replaces};
 use crate::state::shared::values::{Held, is_set};
-use crate::state::store::{FEW, Log, LogId, LogKind, Shape, Stamp, Store};
+use crate::state::store::{FEW, LogId, Shape, Stamp, Store};
 use crate::types::{BootId, Instant, MergeRule, NodeId};
 
 /// The room for the keys that wait to be reported, in bytes for each key of `limits.state_keys`.
@@ -183,23 +182,10 @@ impl Dropped {
         }
     }
 
-    /// Reports a log of totals that has forgotten a removal after the version `folded`. The checkpoint may have the amount that
-    /// was unset, and only the floor still shows that, without a key.
-    pub(super) fn report_floor(&mut self, counters: &mut Counters, log: &Log, folded: u64) {
-        if log.id().kind() == LogKind::Totals && log.floor > folded {
-            self.unnamed += 1;
-            counters.state_writes_dropped += 1;
-        }
-    }
-
-    /// Reports the totals that a full store has dropped, if their unsets may be forgotten by now, and the new checkpoint may
-    /// have been made without them.
-    pub(super) fn report_dropped_totals(&mut self, cx: &mut Context, was_cut_off: bool) {
-        let age = self.first_total_dropped_at.take().map(|at| cx.now().since(at));
-        if was_cut_off && age.is_some_and(|age| age * 2 >= cx.params.down_retention) {
-            self.unnamed += 1;
-            cx.counters.state_writes_dropped += 1;
-        }
+    /// Reports a write whose key is not known.
+    pub(super) const fn report_unnamed(&mut self, counters: &mut Counters) {
+        self.unnamed += 1;
+        counters.state_writes_dropped += 1;
     }
 
     /// Describes this process for the installation of a checkpoint.

@@ -11,7 +11,7 @@ use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
 use crate::members::Members;
 use crate::state::chains::Descent;
-use crate::state::manifest::{Ancestry, Checkpoint, replaces};
+use crate::state::manifest::{Ancestry, Checkpoint, Line, Totals, replaces};
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::Held;
 use crate::state::store::{Budget, EntryStage, LogId, LogKind, Stop, Tour};
@@ -29,9 +29,11 @@ pub(super) struct Install {
     is_rival: bool,
     /// Whether this node had the leader's logs and its parent checkpoint. No value changes then.
     is_expected: bool,
-    /// Whether this node has confirmed the fold after a long time with the others. A higher floor than the leader's then
-    /// shows no loss: the leader has only missed entries that are gone, and comparisons do not bring such versions.
+    /// Whether this node has confirmed the fold after a long time with the others. The leader then had its unsets, so totals
+    /// that a full store has dropped on either side show no loss.
     was_in_sync: bool,
+    /// Whether the checkpoint may have a total that this node has had, and has dropped.
+    has_dropped_total: bool,
     stage: Stage,
 }
 
@@ -60,8 +62,8 @@ struct LogPlan {
     folded_upto: u64,
     /// The version after which the writes are lost, if any are.
     lost_after: Option<u64>,
-    /// Like `lost_after`, but only if the checkpoint may have amounts from the versions before.
-    amounts_upto: Option<u64>,
+    /// For a folded log of totals: its line in the manifest, and the totals up to that version that were visited so far.
+    totals: Option<(Line, Totals)>,
     /// Whether each entry may have targets that need a look.
     reads_all: bool,
     /// Whether the log stays, and may have unsets that cancel totals of the checkpoint.
@@ -76,6 +78,7 @@ impl LogPlan {
         let releases_values = is_replaced && id.kind() == LogKind::Values;
         // A log under a member's name stays, so the totals that were merged from it go one by one.
         let loses_single_totals = id.kind() == LogKind::Named;
+        let folds_totals = is_replaced && id.kind() == LogKind::Totals;
         let folded_upto = match line {
             Some(line) if releases_values || loses_single_totals => line.upto.version,
             Some(_) | None => 0,
@@ -87,7 +90,7 @@ impl LogPlan {
             is_replaced,
             folded_upto,
             lost_after,
-            amounts_upto: lost_after.filter(|after| *after > 0 && line.is_none_or(|line| !line.was_empty)),
+            totals: line.filter(|line| folds_totals && line.upto.version > 0).map(|line| (line, Totals::NONE)),
             reads_all: folded_upto > 0 || releases_values,
             may_cancel: !is_replaced && id.kind() == LogKind::Totals,
         }
@@ -97,6 +100,22 @@ impl LogPlan {
     /// excluded from searches if the log goes, and may cancel a total if it stays.
     fn visits_after(&self, kind: LogKind) -> Option<u64> {
         if self.reads_all || kind == LogKind::Totals { Some(0) } else { self.lost_after }
+    }
+
+    /// Notes a visited entry.
+    fn count(&mut self, held: &Held<'_>) {
+        if let Some((line, visited)) = &mut self.totals
+            && held.stamp.version <= line.upto.version
+            && is_total(held)
+        {
+            *visited = visited.with(held.stamp.version);
+        }
+    }
+
+    /// Returns the last folded version of a log of totals, if the leader may have merged a total that is not held here. The
+    /// entries up to that version must have been visited.
+    fn lacks_totals_upto(&self) -> Option<u64> {
+        self.totals.filter(|(line, visited)| line.totals.may_exceed(*visited)).map(|(line, _)| line.upto.version)
     }
 
     /// Whether the write with this version is lost.
@@ -132,8 +151,8 @@ impl States {
         let me = folds.dropped.installer(cx.me.boot, new.seal.parent == self.installed.id());
         let was_cut_off = cx.life.stranding.was_in_minority(cx.now(), cx.params.down_retention);
         let was_in_sync = folds.has_confirmed(id) && cx.life.has_caught_up() && !was_cut_off;
-        folds.install =
-            Some(Install { new, me, is_rival: false, is_expected: false, was_in_sync, stage: Stage::Report });
+        let (is_rival, is_expected, has_dropped_total, stage) = (false, false, false, Stage::Report);
+        folds.install = Some(Install { new, me, is_rival, is_expected, was_in_sync, has_dropped_total, stage });
         folds.asked.question = None;
         // From now on, the logs that it replaces get no more entries.
         self.installed.prepare(new);
@@ -207,14 +226,15 @@ impl InstallSteps<'_> {
                 Stop::Log(log) => plan = self.mark_log(log, &mut tour, budget),
                 Stop::Entry(slot) if plan.may_cancel => cancel_total(self.states, &self.install.new, slot, budget),
                 Stop::Entry(slot) if self.states.store.get(slot).is_shared() => {
-                    if !self.mark_entry(slot, &plan, budget) {
+                    if !self.mark_entry(slot, &mut plan, budget) {
                         // The next step begins with this entry again.
                         let entry = self.states.store.get(slot);
                         tour.enter(&self.states.store, entry.log(), entry.version() - 1);
                         break;
                     }
                 }
-                Stop::Entry(_) | Stop::EndOfLog(_) => {}
+                Stop::Entry(_) => {}
+                Stop::EndOfLog(log) => self.compare_totals(log, &plan),
                 Stop::End => {
                     self.switch();
                     return Stage::Sweep;
@@ -229,12 +249,9 @@ impl InstallSteps<'_> {
         budget.spend(MANIFEST_SEARCH);
         let id = self.states.store.log(log).id();
         let plan = LogPlan::new(self.states.reader(), &self.install, id);
-        let States { store, folds, .. } = self.states;
+        let store = &mut self.states.store;
         if let Some(after) = plan.visits_after(id.kind()) {
             tour.enter(store, log, after);
-        }
-        if let Some(folded) = plan.amounts_upto.filter(|_| !self.install.was_in_sync) {
-            folds.dropped.report_floor(&mut self.cx.counters, store.log(log), folded);
         }
         if plan.is_replaced {
             store.log_mut(log).is_writable = false;
@@ -243,9 +260,24 @@ impl InstallSteps<'_> {
         plan
     }
 
+    /// Reports a log of totals from which the leader has merged one that was removed here by a later, forgotten version.
+    /// Only the floor still shows that, without a key.
+    fn compare_totals(&mut self, log: LogSlot, plan: &LogPlan) {
+        let Some(folded) = plan.lacks_totals_upto().filter(|_| !self.install.was_in_sync) else { return };
+        let record = self.states.store.log(log);
+        if record.floor > folded {
+            self.states.folds.dropped.report_unnamed(&mut self.cx.counters);
+        } else if record.floor > 0 && record.complete >= folded {
+            self.install.has_dropped_total = true;
+        }
+    }
+
     /// Prepares an entry of a shared key for the switch. Returns `false` if a long [chain](crate::state::chains) of
     /// overwritten writes has to go first.
-    fn mark_entry(&mut self, slot: EntrySlot, plan: &LogPlan, budget: &mut Budget) -> bool {
+    fn mark_entry(&mut self, slot: EntrySlot, plan: &mut LogPlan, budget: &mut Budget) -> bool {
+        if let Some(held) = plan.totals.and_then(|_| self.states.reader().decoded(slot)) {
+            plan.count(&held);
+        }
         let store = &mut self.states.store;
         if store.exclude_if_compacted(slot) {
             budget.spend_on(store, slot);
@@ -280,10 +312,9 @@ impl InstallSteps<'_> {
         budget.spend(MANIFEST_SEARCH);
         let (folds, keys) = self.states.folds_and_keys();
         let store = keys.store;
-        // The tombstone of a total stands for an unset that may be forgotten. If the leader had the beginning of the log,
-        // the checkpoint may have the amount that was unset.
+        // The tombstone of a total stands for an unset that may be forgotten. The checkpoint may have the amount.
         let is_unset_total = store.get(slot).is_tombstone() && store.stamp_of(slot).log().kind() == LogKind::Totals;
-        if is_unset_total && plan.amounts_upto.is_some() {
+        if is_unset_total && plan.lacks_totals_upto().is_some() {
             folds.dropped.report(&mut self.cx.counters, keys, slot);
         }
         folds.dropped.report_unless_overwritten(&mut self.cx.counters, keys, slot, |other| {
@@ -293,7 +324,7 @@ impl InstallSteps<'_> {
 
     /// Makes the checkpoint count in place of all that is compacted.
     fn switch(&mut self) {
-        let Self { states, cx, install, .. } = self;
+        let Self { states, cx, members, install } = self;
         let (new, former) = (install.new, states.installed.id());
         let has_same_input = states.folds.has_confirmed(new.id) && new.seal.parent == former;
         // Entries that have gone early to make room have changed values, which the checkpoint now changes back.
@@ -306,7 +337,13 @@ impl InstallSteps<'_> {
             states.folds.dropped.note_rival(cx.now(), former);
         }
         let was_cut_off = cx.life.stranding.was_in_minority(cx.now(), cx.params.down_retention);
-        states.folds.dropped.report_dropped_totals(cx, was_cut_off && !has_same_input);
+        // The unset of a dropped total may be forgotten by now. A snapshot does not say when a total was dropped.
+        let dropped_at = states.folds.dropped.first_total_dropped_at.take();
+        let is_long_ago = dropped_at.is_some_and(|at| cx.now().since(at) * 2 >= cx.params.down_retention)
+            || install.has_dropped_total && members.join.recall.is_restored();
+        if was_cut_off && !has_same_input && is_long_ago {
+            states.folds.dropped.report_unnamed(&mut cx.counters);
+        }
         states.installed.set(new);
         states.store.note_installed(new.log);
         states.store.hide_compacted();

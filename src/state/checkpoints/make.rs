@@ -16,7 +16,7 @@ use crate::config::Limits;
 use crate::events::Key;
 use crate::state::Reader;
 use crate::state::encoding::{ContributionHead, ContributionWriter};
-use crate::state::manifest::{Checkpoint, Fate, Line, SEAL_KEY, Seal, manifest_key};
+use crate::state::manifest::{Checkpoint, Fate, Line, SEAL_KEY, Seal, Totals, manifest_key};
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::{Held, checksum_of, clamped, extreme};
 use crate::state::store::{Budget, KeyWalk, LogCursor, LogId, LogKind, Stamp, Store};
@@ -24,7 +24,7 @@ use crate::types::{Class, Instant, MergeRule, NodeId};
 use crate::wire::{KEY_MAX, Nature};
 
 /// The maximum number of logs that one entry of a checkpoint's manifest lists. Such an entry fits any datagram.
-const LINES_IN_ENTRY_MAX: usize = 48;
+const LINES_IN_ENTRY_MAX: usize = 39;
 const PLAIN: Nature = Nature { class: Class::Normal, durable: true, shared: false, removed: false };
 
 /// The maximum number of earlier checkpoints that a manifest inherits.
@@ -32,7 +32,7 @@ const ANCESTORS_MAX: usize = 48;
 /// A manifest may inherit one writer log for this many keys of `limits.state_keys`.
 const KEYS_PER_LOG: usize = 2;
 /// The inherited writer logs take at most `limits.state_bytes` divided by this number.
-const BYTES_PART: usize = 32;
+const BYTES_PART: usize = 26;
 
 /// A [job](crate::state::jobs) that returns the entries of a new checkpoint, one after the other.
 ///
@@ -298,10 +298,10 @@ impl Manifest {
                     Some(Some(held)) if held.stamp.log().kind() == LogKind::Named && is_total(&held) => {
                         OwnLine::Open(cursor, Some(Line::new(held.stamp, Fate::Folded)))
                     }
-                    Some(held) if let Some(empty) = line.filter(|line| line.was_empty) => match held {
-                        Some(held) if is_total(&held) => OwnLine::Ready(Line { was_empty: false, ..empty }),
-                        Some(_) | None => OwnLine::Open(cursor, line),
-                    },
+                    Some(held) if let Some(line) = line.filter(is_of_folded_totals) => {
+                        let total = held.filter(is_total).map(|total| line.totals.with(total.stamp.version));
+                        OwnLine::Open(cursor, Some(Line { totals: total.unwrap_or(line.totals), ..line }))
+                    }
                     Some(Some(held)) if self.applies_unset(logs, marks, &held, budget) => {
                         let upto = line.map_or(held.stamp, |line| line.upto.max(held.stamp));
                         OwnLine::Open(cursor, Some(Line::new(upto, Fate::Kept)))
@@ -331,7 +331,7 @@ impl Manifest {
             (LogKind::Checkpoint, true) => OwnLine::Ready(line(0, Fate::Folded)),
             (LogKind::Values, true) => OwnLine::Ready(line(complete, Fate::Folded)),
             (LogKind::Totals, true) => {
-                OwnLine::Open(entries, Some(Line { was_empty: true, ..line(complete, Fate::Folded) }))
+                OwnLine::Open(entries, Some(Line { totals: Totals::NONE, ..line(complete, Fate::Folded) }))
             }
             (LogKind::Values, false) if id.era() <= self.era => OwnLine::Ready(line(complete, Fate::Kept)),
             (LogKind::Totals, false) => {
@@ -341,6 +341,10 @@ impl Manifest {
             (LogKind::Named | LogKind::Values | LogKind::Checkpoint, false) => OwnLine::Passed,
         }
     }
+}
+
+fn is_of_folded_totals(line: &Line) -> bool {
+    line.fate == Fate::Folded && line.upto.log().kind() == LogKind::Totals
 }
 
 /// Orders the lines by the fold that replaced their logs, and then by era. A log that ran for long has an early era.
