@@ -68,6 +68,8 @@ fn a_late_write_of_a_former_generation_loses() {
     world.set_tags(owner, &[("role", "new")]).expect("a short tag");
     write(&mut world, owner, urgent("new")).expect("taken");
     world.run_for(Span::secs(1));
+    let (.., version) = world.node(owner).expect("it runs").last_write();
+    assert!(version < 20, "the late write has the higher version");
     assert!(world.release() > 0);
     let is_wrong = |world: &Cluster| value_at(world, hosts[0], owner, "load").as_deref() != Some("new");
     assert_eq!(world.run_until(Span::secs(5), is_wrong), None);
