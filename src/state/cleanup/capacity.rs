@@ -205,7 +205,7 @@ impl Reader<'_> {
 impl States {
     /// Takes a step of the cleaning if the store is crowded, so that no program can write faster than room returns.
     pub(crate) fn clean_before_write(&mut self, cx: &mut Context, members: &Members) {
-        if self.reader().is_crowded(cx) {
+        if cx.is_member() && self.reader().is_crowded(cx) {
             let root = self.root();
             self.handle_deadlines(cx, members, &mut Budget::new(self.jobs.step().left().div_ceil(4)));
             self.note_root_change(cx.now(), root);

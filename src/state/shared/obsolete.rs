@@ -101,8 +101,9 @@ impl<'a> Reader<'a> {
         settled.into_iter().filter_map(|(_, slot)| self.held_at(slot)).find(|by| replaces(*by))
     }
 
-    /// Returns the slot of any entry that the entry in the slot `expired` has overwritten or beaten by its timestamp.
-    fn replaced_by_expired(self, expired: EntrySlot, budget: &mut Budget) -> Option<EntrySlot> {
+    /// Returns the slot of any entry that the entry in the slot `expired` has beaten by its timestamp, or overwritten. With
+    /// `keeps_targets`, the overwritten ones are skipped.
+    fn replaced_by_expired(self, expired: EntrySlot, keeps_targets: bool, budget: &mut Budget) -> Option<EntrySlot> {
         let by = self.held_at(expired)?;
         // A write that has replaced the expired one can have an earlier time, if the clock of one writer was wrong.
         // The same goes for a write that was made while the entry seemed expired.
@@ -110,7 +111,8 @@ impl<'a> Reader<'a> {
             by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.seems_expired(expired);
         let may_go = |_, shape: Shape| wins_by_time && (shape.has_value() || !shape.is_in_totals());
         let earlier = self.earlier_than(by, may_go).inspect(|_| budget.spend(1));
-        self.targets_of(by).chain(earlier).find(|held| !goes_alone(held)).map(|held| held.slot)
+        let stays = |held: &Held<'_>| goes_alone(held) || keeps_targets && by.supersedes(&held.stamp);
+        self.targets_of(by).chain(earlier).find(|held| !stays(held)).map(|held| held.slot)
     }
 
     /// Returns the writes that only `expired` overwrites, and that have not arrived here. With `is_own`, also those that have.
@@ -285,17 +287,17 @@ impl States {
         budget: &mut Budget,
     ) -> bool {
         let entry = *self.store.get(expired);
-        self.retract_targets(cx, members, expired);
+        let owes_retraction = !self.retract_targets(cx, members, expired);
         let mut has_progress = false;
         while self.store.still_holds(expired, &entry) {
-            let Some(slot) = self.reader().replaced_by_expired(expired, budget) else { break };
+            let Some(slot) = self.reader().replaced_by_expired(expired, owes_retraction, budget) else { break };
             if core::mem::replace(&mut has_progress, true) && budget.left() == 0 {
                 return false;
             }
             budget.spend_on(&self.store, slot);
             budget.spend_on(&self.store, expired);
             let is_own = self.writers.is_writable(&self.store, self.store.stamp_of(slot).log());
-            let going: &[EntrySlot] = if is_own { &[slot] } else { &[slot, expired] };
+            let going: &[EntrySlot] = if is_own || owes_retraction { &[slot] } else { &[slot, expired] };
             if !Descent::drop_targets_within(self, cx, going, None, budget) {
                 return false;
             } else if !is_own {
@@ -306,6 +308,9 @@ impl States {
                 break;
             }
         }
+        if owes_retraction && self.store.still_holds(expired, &entry) {
+            self.retract_in_place(cx, members, expired);
+        }
         true
     }
 
@@ -313,12 +318,14 @@ impl States {
     ///
     /// - The writer lists all that may still count, since the expired entry may never have reached another member.
     /// - The reachable member with the lowest id lists those that have not arrived there, in case the writer is gone.
-    fn retract_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
-        let Some(held) = self.reader().held_at(expired) else { return };
+    ///
+    /// Returns `false` if this node is the writer, and cannot add the entry.
+    fn retract_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) -> bool {
+        let Some(held) = self.reader().held_at(expired) else { return true };
         let is_own = self.writers.is_writable(&self.store, held.stamp.log());
         let has_targets = self.reader().targets_to_retract(held, is_own).next().is_some();
         if !has_targets || !(is_own || cx.is_member() && has_lowest_id(members)) {
-            return;
+            return true;
         }
         let (key, stamp) = (Key::of_entry(held.key), held.stamp);
         let name_targets = |states: &Self, writer: &mut ContributionWriter<'_>| {
@@ -328,19 +335,18 @@ impl States {
         };
         match cx.is_member().then(|| self.retract(cx, members, key.as_bytes(), Class::Normal, name_targets)) {
             Some(Ok(retraction)) => self.note_overwrite(stamp, retraction),
-            Some(Err(_)) | None if is_own => self.retract_in_place(cx, members, expired),
+            Some(Err(_)) | None if is_own => return false,
             Some(Err(_)) | None => cx.counters.state_refused += 1,
         }
+        true
     }
 
-    /// Replaces an expired write of this process by an entry with the same targets, but no value. That needs neither room nor
-    /// a new log, which a node lacks while it is full or joins again.
+    /// Replaces an expired write of this process by a retraction of its targets. That needs neither room nor a new log,
+    /// which a node lacks while it is full or joins again.
     fn retract_in_place(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
         let (mut scratch, keys) = (self.take_scratch(), self.reader());
         let encoded = keys.held_at(expired).and_then(|held| {
-            // A retraction would uncover the values that the write has beaten by its time. An unset does not.
-            let retracts = held.head.rule != MergeRule::Latest || keys.is_superseded(&held);
-            let head = ContributionHead { absent: true, retracts, leaves_rule_open: false, ..held.head };
+            let head = ContributionHead { absent: true, retracts: true, leaves_rule_open: false, ..held.head };
             let mut writer = ContributionWriter::with(&head, &mut scratch, &[])?;
             held.named_stamps().try_for_each(|stamp| writer.add_stamp(stamp))?;
             Some((Key::of_entry(held.key), writer.len()))
