@@ -31,11 +31,11 @@ pub enum Fate {
 }
 
 /// Identifies a set of totals in one log, by a sum of the hashes of their versions.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Totals(u32);
 
 impl Totals {
-    /// The empty set. The default stands for one that is not known.
+    pub const UNKNOWN: Self = Self(0);
     pub const NONE: Self = Self(1);
 
     #[must_use]
@@ -69,7 +69,7 @@ impl Line {
 
     #[must_use]
     pub const fn new(upto: Stamp, fate: Fate) -> Self {
-        Self { upto, fate, repeats: 0, totals: Totals(0) }
+        Self { upto, fate, repeats: 0, totals: Totals::UNKNOWN }
     }
 
     /// Returns the line about a folded log as the next manifest has it.
@@ -92,7 +92,7 @@ impl Line {
             upto: Stamp::from_bytes(upto),
             fate: if *fate == Fate::Kept as u8 { Fate::Kept } else { Fate::Folded },
             repeats: fate.saturating_sub(1),
-            totals: Totals(rest.first_chunk().map_or(0, |totals| u32::from_le_bytes(*totals))),
+            totals: rest.first_chunk().map_or(Totals::UNKNOWN, |totals| Totals(u32::from_le_bytes(*totals))),
         })
     }
 }
@@ -411,7 +411,7 @@ mod tests {
             totals: Totals::NONE.with(2),
             ..Line::new(upto, Fate::Folded)
         });
-        for (len, totals) in [(Line::LEN, lines[0].totals), (Stamp::LEN + 1, Totals::default())] {
+        for (len, totals) in [(Line::LEN, lines[0].totals), (Stamp::LEN + 1, Totals::UNKNOWN)] {
             let encoded: Vec<_> = lines.iter().flat_map(|line| line.to_bytes().into_iter().take(len)).collect();
             let read = (0..).map_while(|nth| Lines { encoded: &encoded, count: 4 }.get(nth));
             assert!(read.eq(lines.map(|line| Line { totals, ..line })), "lines of {len} bytes");

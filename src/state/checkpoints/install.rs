@@ -112,10 +112,10 @@ impl LogPlan {
         }
     }
 
-    /// Returns the last folded version of a log of totals, if the leader may have merged a total that is not held here. The
-    /// entries up to that version must have been visited.
-    fn lacks_totals_upto(&self) -> Option<u64> {
-        self.totals.filter(|(line, visited)| line.totals.may_exceed(*visited)).map(|(line, _)| line.upto.version)
+    /// Returns the line of a folded log of totals, if the leader may have merged one that is not held here. The entries up to
+    /// its version must have been visited.
+    fn line_with_other_totals(&self) -> Option<Line> {
+        self.totals.filter(|(line, visited)| line.totals.may_exceed(*visited)).map(|(line, _)| line)
     }
 
     /// Whether the write with this version is lost.
@@ -263,11 +263,11 @@ impl InstallSteps<'_> {
     /// Reports a log of totals from which the leader has merged one that was removed here by a later, forgotten version.
     /// Only the floor still shows that, without a key.
     fn compare_totals(&mut self, log: LogSlot, plan: &LogPlan) {
-        let Some(folded) = plan.lacks_totals_upto().filter(|_| !self.install.was_in_sync) else { return };
-        let record = self.states.store.log(log);
+        let Some(line) = plan.line_with_other_totals().filter(|_| !self.install.was_in_sync) else { return };
+        let (record, folded) = (self.states.store.log(log), line.upto.version);
         if record.floor > folded {
             self.states.folds.dropped.report_unnamed(&mut self.cx.counters);
-        } else if record.floor > 0 && record.complete >= folded {
+        } else if record.floor > 0 && record.complete >= folded && line.totals != Totals::UNKNOWN {
             self.install.has_dropped_total = true;
         }
     }
@@ -314,7 +314,7 @@ impl InstallSteps<'_> {
         let store = keys.store;
         // The tombstone of a total stands for an unset that may be forgotten. The checkpoint may have the amount.
         let is_unset_total = store.get(slot).is_tombstone() && store.stamp_of(slot).log().kind() == LogKind::Totals;
-        if is_unset_total && plan.lacks_totals_upto().is_some() {
+        if is_unset_total && plan.line_with_other_totals().is_some() {
             folds.dropped.report(&mut self.cx.counters, keys, slot);
         }
         folds.dropped.report_unless_overwritten(&mut self.cx.counters, keys, slot, |other| {
@@ -339,8 +339,10 @@ impl InstallSteps<'_> {
         let was_cut_off = cx.life.stranding.was_in_minority(cx.now(), cx.params.down_retention);
         // The unset of a dropped total may be forgotten by now. A snapshot does not say when a total was dropped.
         let dropped_at = states.folds.dropped.first_total_dropped_at.take();
-        let is_long_ago = dropped_at.is_some_and(|at| cx.now().since(at) * 2 >= cx.params.down_retention)
-            || install.has_dropped_total && members.join.recall.is_restored();
+        let is_long_ago = match dropped_at {
+            Some(at) => cx.now().since(at) * 2 >= cx.params.down_retention,
+            None => install.has_dropped_total && members.join.recall.is_restored(),
+        };
         if was_cut_off && !has_same_input && is_long_ago {
             states.folds.dropped.report_unnamed(&mut cx.counters);
         }

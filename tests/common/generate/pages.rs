@@ -212,6 +212,10 @@ impl Pages {
         let mut manifest = Vec::new();
         for log in &logs {
             manifest.extend(log.to_bytes().into_iter().chain([u.int_in_range(0..=1)?]));
+            // The lines of old data folders lack the totals.
+            if logs.len() % 2 == 1 {
+                manifest.extend((log.version as u32).to_le_bytes());
+            }
         }
         let mut seal = if u.arbitrary()? { vec![0; 12] } else { id_bytes(self.stamp(u)?) };
         for number in [logs.len(), logs.iter().filter(|log| log.life < VALUES).count(), 8] {
