@@ -309,7 +309,7 @@ impl States {
             }
         }
         if owes_retraction && self.store.still_holds(expired, &entry) {
-            self.retract_in_place(cx, members, expired);
+            retract_in_place(self, cx, members, expired);
         }
         true
     }
@@ -341,27 +341,27 @@ impl States {
         true
     }
 
-    /// Replaces an expired write of this process by a retraction of its targets. That needs neither room nor a new log,
-    /// which a node lacks while it is full or joins again.
-    fn retract_in_place(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) {
-        let (mut scratch, keys) = (self.take_scratch(), self.reader());
-        let encoded = keys.held_at(expired).and_then(|held| {
-            let head = ContributionHead { absent: true, retracts: true, leaves_rule_open: false, ..held.head };
-            let mut writer = ContributionWriter::with(&head, &mut scratch, &[])?;
-            held.named_stamps().try_for_each(|stamp| writer.add_stamp(stamp))?;
-            Some((Key::of_entry(held.key), writer.len()))
-        });
-        if let Some((key, len)) = encoded {
-            self.cleaner(cx, members).rewrite_own(expired, key.as_bytes(), Some(&scratch[..len]));
-        }
-        self.scratch = scratch;
-    }
-
     /// Replaces a contribution of this process by a tombstone. Returns whether that was possible.
     fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
         let key = Key::of_entry(self.store.key(slot));
         self.cleaner(cx, members).rewrite_own(slot, key.as_bytes(), None)
     }
+}
+
+/// Replaces an expired write of this process by a retraction of its targets. That needs neither room nor a new log,
+/// which a node lacks while it is full or joins again.
+fn retract_in_place(states: &mut States, cx: &mut Context, members: &Members, expired: EntrySlot) {
+    let (mut scratch, keys) = (states.take_scratch(), states.reader());
+    let encoded = keys.held_at(expired).and_then(|held| {
+        let head = ContributionHead { absent: true, retracts: true, leaves_rule_open: false, ..held.head };
+        let mut writer = ContributionWriter::with(&head, &mut scratch, &[])?;
+        held.named_stamps().try_for_each(|stamp| writer.add_stamp(stamp))?;
+        Some((Key::of_entry(held.key), writer.len()))
+    });
+    if let Some((key, len)) = encoded {
+        states.cleaner(cx, members).rewrite_own(expired, key.as_bytes(), Some(&scratch[..len]));
+    }
+    states.scratch = scratch;
 }
 
 /// Whether a write of this age may be on the smaller side of a partition. A fold on the other side can drop it, so the
