@@ -5,17 +5,19 @@
 const { execFileSync, spawn } = require("node:child_process");
 const { mkdtempSync, rmSync } = require("node:fs");
 const { tmpdir } = require("node:os");
-const { join } = require("node:path");
+const { join, resolve: absolute } = require("node:path");
 const { chromium } = require("playwright-core");
 
-const [bruit, executablePath, file] = process.argv.slice(2);
+const [bruit, executablePath, file] = process.argv.slice(2).map(path => absolute(path));
 const MEMBERS = { "web-1": "eu", "web-2": "eu", "db-1": "eu", "web-3": "us", "web-4": "us", "db-2": "us" };
 const folder = mkdtempSync(join(tmpdir(), "bruit-picture-"));
-// The agents make their default key here, and not in the home of the user.
-Object.assign(process.env, { XDG_CONFIG_HOME: folder, BRUIT_IN_MEMORY: "true" });
+// The page shows paths, so they are relative ones.
+process.chdir(folder);
+Object.assign(process.env, { XDG_CONFIG_HOME: folder, BRUIT_KEY_FILE: "cluster.key", BRUIT_IN_MEMORY: "true" });
+execFileSync(bruit, ["keygen", "cluster.key"]);
 const agents = new Map();
 
-const control = name => ["--control", join(folder, `${name}.sock`)];
+const control = name => ["--control", `${name}.sock`];
 const run = (name, ...args) => execFileSync(bruit, [...args, ...control(name)], { timeout: 60_000 });
 
 // Starts an agent, and returns its first line of the log, which has its addresses.
