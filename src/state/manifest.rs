@@ -8,7 +8,7 @@
 //! ```text
 //! line   0  stamp of the last write that the leader had, 18 bytes
 //!       18  0 folded, 1 kept, n + 1 folded n checkpoints ago u8
-//!       19  the totals that the leader had in a folded log, or 0 u32. The lines of old data folders end before this
+//!       19  hash of the leader's totals in a folded log u32; 0 if unknown; absent in old data folders
 //! seal   0  id of the parent, or zeros, 12 bytes   12  lines u32   16  named lines u32   20  lines in an entry u32
 //! ```
 

@@ -102,7 +102,7 @@ impl LogPlan {
         if self.reads_all || kind == LogKind::Totals { Some(0) } else { self.lost_after }
     }
 
-    /// Notes a visited entry.
+    /// Adds an entry to the visited totals, if it is one that the leader can have had.
     fn count(&mut self, held: &Held<'_>) {
         if let Some((line, visited)) = &mut self.totals
             && held.stamp.version <= line.upto.version
@@ -260,8 +260,8 @@ impl InstallSteps<'_> {
         plan
     }
 
-    /// Reports a log of totals from which the leader has merged one that was removed here by a later, forgotten version.
-    /// Only the floor still shows that, without a key.
+    /// Reports a dropped write if the leader has merged a total that was unset here. The unset is forgotten, so only the floor
+    /// of the log shows it, without a key. A total that is missing below the floor was dropped by a full store.
     fn compare_totals(&mut self, log: LogSlot, plan: &LogPlan) {
         let Some(line) = plan.line_with_other_totals().filter(|_| !self.install.was_in_sync) else { return };
         let (record, folded) = (self.states.store.log(log), line.upto.version);
