@@ -338,7 +338,7 @@ class Node:
     # Messages and questions
 
     def publish(
-        self, topic: str, payload: str | bytes, *, class_: Literal["urgent", "normal", "bulk"] = "normal"
+        self, topic: str, payload: str | bytes, *, class_: Literal["urgent", "normal", "bulk"] = "urgent"
     ) -> None:
         """Sends a rumor to the subscribers at all other members. Waits up to four seconds if the agent has no room."""
         self._links.request("publish", topic=topic, **encode("payload", payload), **{"class": class_})

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import os
 import signal
 import socket
@@ -22,10 +23,21 @@ from bruit import _convert
 def test_rumors_arrive_until_the_node_closes(a: bruit.Node, b: bruit.Node) -> None:
     with a.events() as events, b.subscribe("t", order="origin") as rumors:
         a.publish("t", "text")
-        a.publish("t", b"\xff", class_="urgent")
+        a.publish("t", b"\xff", class_="normal")
         assert [next(rumors), next(rumors)] == [bruit.Rumor("a", "t", b"text"), bruit.Rumor("a", "t", b"\xff")]
         b.close()
         assert (list(rumors), fate(events, "b")) == ([], "left")
+
+
+def test_a_rumor_is_urgent_by_default(a: bruit.Node) -> None:
+    with socket.socket(socket.AF_UNIX) as raw:
+        raw.settimeout(LONG)
+        raw.connect(str(a.control))
+        raw.sendall(b'{"cmd":"subscribe","topic":"t","local":true}\n')
+        with raw.makefile() as lines:
+            assert json.loads(next(lines))["event"] == "subscribed"
+            a.publish("t", "text")
+            assert json.loads(next(lines))["class"] == "urgent"
 
 
 def test_every_rumor_arrives_or_is_reported(a: bruit.Node, tmp_path: Path) -> None:

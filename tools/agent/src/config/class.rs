@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub enum RumorClass {
     /// Every member forwards it at first receipt
+    #[default]
     Urgent,
     /// It is sent in gossip rounds
-    #[default]
     Normal,
     /// It is sent in gossip rounds, after the rumors of all other classes
     Bulk,

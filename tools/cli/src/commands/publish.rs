@@ -31,7 +31,7 @@ pub struct Args {
     payload: String,
     /// The class: urgent rumors are forwarded at first receipt, normal ones are sent in gossip rounds, and bulk ones
     /// only use room that other messages leave in datagrams
-    #[arg(long, value_enum, default_value_t = RumorClass::Normal)]
+    #[arg(long, value_enum, default_value_t)]
     class: RumorClass,
     /// Print one JSON document
     #[arg(long)]

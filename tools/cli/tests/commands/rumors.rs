@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::bursts::pair_with;
-use crate::support::{Agent, PATIENCE, Subscription, bruit, cluster, command, end_of, run, scratch, until};
+use crate::support::{Agent, Client, PATIENCE, Subscription, bruit, cluster, command, end_of, run, scratch, until};
 
 /// A configuration with room for a little more than 1,000 lines for each subscriber.
 const SMALL_BUFFER: &str = "subscriber_buffer = 262144\n";
@@ -79,6 +79,13 @@ fn rumors_reach_all_subscribers() {
         );
     }
     assert_eq!(named.end(), Some(0), "it ends after `--count` rumors");
+}
+
+#[test]
+fn a_rumor_is_urgent_by_default() {
+    let a = Agent::start(&scratch("rumors-default"), "a", &[]);
+    assert_eq!(a.ask(&["publish", "t", "x", "--json"]).json()["class"], "urgent");
+    assert_eq!(Client::new(&a).ask(r#"{"cmd":"publish","topic":"t"}"#)["class"], "urgent");
 }
 
 #[test]
