@@ -104,7 +104,7 @@ pub struct Settings {
     pub send_unsealed: bool,
     /// The folder in which the agent keeps shared keys, durable attributes, tags and the addresses of members across
     /// restarts. It is created if necessary. Without it, the folder is `bruit/LABEL/NAME` in `$STATE_DIRECTORY`, in
-    /// `$XDG_STATE_HOME`, or else in `~/.local/state`. An empty path means none.
+    /// `$XDG_STATE_HOME`, or else in `~/.local/state`. An empty path in the file means none.
     pub data_dir: Option<PathBuf>,
     /// Whether the agent does without a data folder. If all agents do, their restart loses every key.
     pub in_memory: bool,
@@ -145,7 +145,7 @@ pub struct Settings {
 
 impl Settings {
     /// Returns the built-in settings with the parameters of a profile.
-    pub(crate) fn of(profile: impl Into<AgentProfile>) -> Self {
+    pub fn of(profile: impl Into<AgentProfile>) -> Self {
         let (profile, fast) = (profile.into(), FastSuspicion::default());
         Self {
             name: gethostname::gethostname().to_string_lossy().into_owned(),
@@ -194,7 +194,16 @@ impl Settings {
         }
     }
 
-    /// Returns the data folder. An empty path means none, so that a variable can overrule the file.
+    /// Returns the settings of fast suspicion, if it is on.
+    #[must_use]
+    pub fn fast_suspicion(&self) -> Option<FastSuspicion> {
+        let mut fast = FastSuspicion::default();
+        fast.interval = self.fast_interval;
+        fast.silence = self.fast_silence;
+        self.fast_suspicion.then_some(fast)
+    }
+
+    /// Returns the data folder. An empty path means none.
     #[must_use]
     pub fn data_dir(&self) -> Option<&Path> {
         self.data_dir.as_deref().filter(|dir| !self.in_memory && !dir.as_os_str().is_empty())
@@ -236,9 +245,7 @@ impl Settings {
         if let Ok(links) = self.zones.links() {
             params = params.with_zone_links(links)?;
         }
-        if self.fast_suspicion {
-            let mut fast = FastSuspicion::default();
-            (fast.interval, fast.silence) = (self.fast_interval, self.fast_silence);
+        if let Some(fast) = self.fast_suspicion() {
             params = params.with_fast_suspicion(fast)?;
         }
         match (self.voters(), self.fence_ttl) {

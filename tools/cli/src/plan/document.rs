@@ -89,7 +89,7 @@ impl InputsDoc {
             payload_bytes: inputs.payload,
             news_per_s: inputs.news_per_second,
             mtu: inputs.mtu,
-            profile: inputs.profile.name(),
+            profile: inputs.agent.profile.name(),
             probe_interval_s: config.probe_interval.as_secs_f64(),
             helpers: config.helpers,
             pause_to_forgive_s: config.pause_to_forgive.as_secs_f64(),

@@ -21,10 +21,9 @@ pub struct FastFigures {
 }
 
 impl FastFigures {
-    /// Returns the figures for the default settings. Returns `None` if the round trip is longer than the interval, so
+    /// Returns the figures for these settings. Returns `None` if the round trip is longer than the interval, so
     /// that nodes do not watch their neighbours.
-    pub fn of(watch: &Watch) -> Option<Self> {
-        let settings = FastSuspicion::default();
+    pub fn of(watch: &Watch, settings: &FastSuspicion) -> Option<Self> {
         let (interval, round_trip) = (settings.interval.as_secs_f64(), watch.round_trip.as_secs_f64());
         let fanout = f64::from(watch.config.fanout.max(2));
         let hops = (libm::log(f64::from(watch.members)) / libm::log(fanout)).ceil();

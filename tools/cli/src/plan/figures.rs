@@ -1,6 +1,5 @@
 //! Calculates all figures of a plan from its inputs.
 
-use bruit_agent::config::AgentProfile;
 use bruit_sim::plan::cost::{self, Fragmented, Pages, Rates, Traffic};
 use bruit_sim::plan::{Coverage, Detection, EventTime, GOALS, Mode, Model, PlanError, Rounds, Scenario, Watch};
 
@@ -77,7 +76,7 @@ impl Figures {
         let detection = Detection::of(watch)?;
         let piggyback_s = piggyback_seconds(detection.watch()).ok();
         let spread = spread(inputs, model)?;
-        let fast = if inputs.profile == AgentProfile::Realtime { FastFigures::of(detection.watch()) } else { None };
+        let fast = inputs.agent.fast_suspicion().and_then(|fast| FastFigures::of(detection.watch(), &fast));
         let mut rates = Rates::of(model, &detection, inputs.interval().into(), inputs.payload, inputs.news_per_second);
         rates.quiet = fast.map_or(rates.quiet, |fast| rates.quiet.plus(fast.traffic()));
         Ok(Self {

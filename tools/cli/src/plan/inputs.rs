@@ -1,17 +1,16 @@
 //! The inputs of `bruit plan`, and their parsers.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bruit::internals::FANOUT_MAX;
 use bruit::{Config, Profile};
-use bruit_agent::config::{AgentProfile, named};
+use bruit_agent::config::{self, AgentProfile, Flags, Settings, named};
+use bruit_agent::terminal::failure::Failure;
 use bruit_sim::plan::{
     Answer, Demand, Detect, Fixed, Ground, Milestone, Mode, Model, PlanError, Scenario, Watch, with_probe_interval,
 };
 use clap::ValueEnum;
-
-/// The default fanout: the number of peers that a node contacts in each gossip round. Small clusters use less.
-const DEFAULT_FANOUT: u32 = 3;
 
 /// The model of time while an update spreads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -50,7 +49,7 @@ pub struct Inputs {
     #[arg(long, default_value = "push", value_parser = named(&Mode::ALL, Mode::name), hide_possible_values = true)]
     pub mode: Mode,
     /// The number of distinct peers that a node contacts in each round: 1 to 1000, and fewer than there are nodes
-    /// [default: 3, or as a demand requires]
+    /// [default: the profile's, 4 lan and wan, 3 local; or as a demand requires]
     #[arg(long, value_name = "N")]
     pub fanout: Option<u32>,
     /// The time between two gossip rounds: 1us to 1day [default: the profile's, 100ms lan, 500ms wan, 50ms local; or as
@@ -79,9 +78,16 @@ pub struct Inputs {
     /// The MTU of the path in bytes: 68 to 65535. It determines how IP fragments a payload that is sent in one datagram
     #[arg(long, value_name = "BYTES", default_value = "1500", value_parser = mtu)]
     pub mtu: u32,
-    /// The profile that provides the parameters of failure detection: lan, wan, local or realtime
-    #[arg(long, default_value = "lan", value_parser = named(&AgentProfile::ALL, AgentProfile::name), hide_possible_values = true)]
-    pub profile: AgentProfile,
+    /// The profile that provides the parameters: lan, wan, local or realtime [default: lan]
+    #[arg(long, value_parser = named(&AgentProfile::ALL, AgentProfile::name), hide_possible_values = true)]
+    pub profile: Option<AgentProfile>,
+    /// The configuration file of an agent. Its settings and the variables BRUIT_* take precedence over the profile, as
+    /// for an agent
+    #[arg(long, value_name = "FILE", env = "BRUIT_CONFIG")]
+    pub config: Option<PathBuf>,
+    /// The settings of the agent, which the other flags change.
+    #[arg(skip = Settings::of(Profile::Lan))]
+    pub agent: Settings,
     /// The time between two probes of a node, at least --interval [default: the profile's, 1s lan, 5s wan, 500ms local;
     /// or as a demand requires]
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -97,6 +103,16 @@ pub struct Inputs {
 }
 
 impl Inputs {
+    /// Returns these inputs with the settings that an agent would have.
+    pub fn configured(&self) -> Result<Self, Failure> {
+        let mut flags: Flags = Vec::new();
+        if let Some(profile) = self.profile {
+            flags.push(("profile", Box::new(move |settings| settings.profile = profile)));
+        }
+        let agent = config::resolve(&flags, &config::environment(), self.config.as_deref())?.settings;
+        Ok(Self { agent, ..self.clone() })
+    }
+
     /// Returns the model for the spread of updates.
     pub fn model(&self) -> Result<Model, PlanError> {
         Model::try_from(self.scenario())
@@ -119,7 +135,7 @@ impl Inputs {
     /// Returns the parameters for failure detection. The intervals and the fanout are those of the profile, even if
     /// there are flags for them.
     fn watch_of_profile(&self, model: &Model) -> Watch {
-        let mut config = Config::new(self.profile.base());
+        let mut config: Config = self.agent.protocol.clone();
         config.helpers = self.helpers.unwrap_or(config.helpers);
         let least = self.interval.map_or(Duration::ZERO, Duration::from);
         config.pause_to_forgive = self.pause_to_forgive.map_or(config.pause_to_forgive.max(least), Duration::from);
@@ -128,7 +144,7 @@ impl Inputs {
 
     fn probe_interval(&self) -> Duration {
         let least = self.interval.map_or(Duration::ZERO, Duration::from);
-        self.probe_interval.map_or_else(|| Config::new(self.profile.base()).probe_interval.max(least), Duration::from)
+        self.probe_interval.map_or_else(|| self.agent.protocol.probe_interval.max(least), Duration::from)
     }
 
     /// Returns the starting point for the search for the cheapest parameters that meet a demand. The search keeps the
@@ -167,20 +183,20 @@ impl Inputs {
 
     /// Returns the fanout: how many peers a node contacts in one round.
     pub fn fanout(&self) -> u32 {
-        self.fanout.unwrap_or_else(|| DEFAULT_FANOUT.min(self.nodes.saturating_sub(1).max(1)))
+        self.fanout.unwrap_or_else(|| self.agent.protocol.fanout.min(self.nodes.saturating_sub(1).max(1)))
     }
 
     /// Returns the interval between two gossip rounds.
     pub fn interval(&self) -> humantime::Duration {
         let most = [self.probe_interval, self.pause_to_forgive].into_iter().flatten().map(Duration::from);
-        let of_profile = || most.fold(Config::new(self.profile.base()).gossip_interval, Duration::min).into();
+        let of_profile = || most.fold(self.agent.protocol.gossip_interval, Duration::min).into();
         self.interval.unwrap_or_else(of_profile)
     }
 
     /// Returns the latency of a datagram in one direction.
     pub fn latency(&self) -> Duration {
         self.latency.map_or_else(
-            || match self.profile.base() {
+            || match self.agent.profile.base() {
                 Profile::Lan => Duration::from_micros(250),
                 Profile::Wan => Duration::from_millis(25),
                 Profile::Local => Duration::from_micros(20),

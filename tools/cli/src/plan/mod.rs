@@ -12,7 +12,6 @@ mod zones;
 
 use std::path::PathBuf;
 
-use bruit_agent::config::AgentProfile;
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output::{self, Paint};
 use bruit_agent::terminal::plot;
@@ -30,7 +29,7 @@ use zones::{ZoneFigures, ZoneInputs};
 /// cheapest parameters that meet the demand, and shows what limits them; parameters that are given stay as they are.
 /// With --sweep, it compares several values of one input. Exit code 4 if a demand cannot be met; the nearest possible
 /// result is shown then.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     inputs: Inputs,
@@ -52,6 +51,7 @@ pub struct Args {
 
 /// Calculates the plan and prints it.
 pub fn run(args: &Args) -> Result<(), Failure> {
+    let args = &Args { inputs: args.inputs.configured()?, ..args.clone() };
     match &args.sweep {
         Some(sweep) => compare(args, sweep),
         None => describe(args),
@@ -75,7 +75,7 @@ fn describe(args: &Args) -> Result<(), Failure> {
         let figures = Figures::of(&args.inputs).map_err(input_failure)?;
         return show(args, &args.inputs, &figures, None);
     };
-    if args.inputs.profile == AgentProfile::Realtime && args.demands.max_bytes_per_node.is_some() {
+    if args.inputs.agent.fast_suspicion && args.demands.max_bytes_per_node.is_some() {
         let failure = Failure::new(Code::Usage, "--max-bytes-per-node cannot limit the pings of the profile realtime");
         return Err(failure.advise("plan with --profile lan, and add the traffic of `bruit plan --profile realtime`"));
     }

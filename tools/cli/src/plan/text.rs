@@ -1,6 +1,5 @@
 //! Formats a plan for people: first the answer, then the cost, then the assumptions.
 
-use bruit_agent::config::AgentProfile;
 use bruit_agent::terminal::output::{Cell, DIM, Paint, Table, bytes, three_digits};
 use bruit_sim::plan::Milestone;
 use bruit_sim::plan::cost::{self, Traffic, UDP_MAX};
@@ -115,7 +114,7 @@ fn detection(figures: &Figures) -> Table {
 }
 
 fn too_slow_for_fast_suspicion(inputs: &Inputs, figures: &Figures) -> String {
-    if inputs.profile != AgentProfile::Realtime || figures.fast.is_some() {
+    if !inputs.agent.fast_suspicion || figures.fast.is_some() {
         return String::new();
     }
     "Fast suspicion has no effect, because a round trip takes longer than its interval. Raise fast_interval.\n"
@@ -217,7 +216,7 @@ fn settings(inputs: &Inputs, figures: &Figures) -> [(&'static str, String); 4] {
             "detection",
             format!(
                 "profile {}, a probe every {}, {} helpers, gossip to {} every {}, one way {}{}",
-                inputs.profile.name(),
+                inputs.agent.profile.name(),
                 seconds(config.probe_interval.as_secs_f64()),
                 config.helpers,
                 config.fanout,

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bruit::ZoneLink;
 use bruit::internals::wire::{OVERHEAD, RawPing, SECTION_HEADER};
 use bruit_agent::terminal::output::{Paint, Table, bytes, three_digits};
 use bruit_sim::plan::PlanError;
@@ -77,7 +76,7 @@ impl ZoneFigures {
         let inside = Figures::of(&Inputs { nodes: nodes_per_zone, fanout, ..inputs.clone() })?.spread.seconds[2];
         let latency = Duration::from(zones.zone_latency).as_secs_f64();
         let across = |time: Option<f64>| time.map(|time| time + latency);
-        let link = ZoneLink::default();
+        let link = &inputs.agent.zones;
         let contacts_per_s = f64::from(nodes_per_zone * link.fanout) / link.interval.as_secs_f64();
         let headers = f64::from(IPV4_UDP);
         Ok(Some(Self {

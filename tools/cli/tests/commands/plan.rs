@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::{bruit, scratch};
+use crate::support::{bruit, file_in, scratch};
 
 fn plan(args: &[&str]) -> Value {
     let out = bruit(&[&["plan", "--json"], args].concat(), "");
@@ -100,8 +100,8 @@ fn extreme_loss_shows_the_whole_spread() {
 
 #[test]
 fn timing_selects_rounds_or_events() {
-    let rounds = plan(&["--timing", "rounds"]);
-    let event = plan(&["--timing", "event"]);
+    let rounds = plan(&["--timing", "rounds", "--fanout", "3"]);
+    let event = plan(&["--timing", "event", "--fanout", "3"]);
     let mean = |doc: &Value| number(doc, "/spread/rounds/1/mean");
     assert!(
         (mean(&rounds) - 8.2).abs() < 0.1 && (mean(&event) - 5.0).abs() < 0.1,
@@ -288,4 +288,21 @@ fn large_payloads_show_fragments_and_datagrams() {
         "{}",
         out.stdout
     );
+}
+
+#[test]
+fn a_plan_has_the_settings_of_an_agent() {
+    let file = "profile = 'wan'\n[protocol]\nfanout = 7\nhelpers = 5\n";
+    let config = file_in(&scratch("plan-config"), "a.toml", file);
+    let cases = [&["--profile", "lan"][..], &["--profile", "local"], &["--config", &config]];
+    for args in cases {
+        let checked = bruit(&[&["config", "check", "--json"], args].concat(), "").json();
+        let keys = checked["keys"].as_array().expect("a list");
+        let inputs = &plan(args)["inputs"];
+        for (input, key) in [("fanout", "protocol.fanout"), ("helpers", "protocol.helpers"), ("profile", "profile")] {
+            let value = &keys.iter().find(|found| found["key"] == key).expect(key)["value"];
+            assert_eq!(Some(inputs[input].to_string().trim_matches('"')), value.as_str(), "{args:?}");
+        }
+    }
+    assert_eq!(plan(&["--config", &config, "--fanout", "2"])["inputs"]["fanout"], 2);
 }
