@@ -16,7 +16,8 @@ use crate::time::Time;
 ///
 /// Prints one line per key or change. With --json, each line is an object, and the first one confirms that all later
 /// changes are reported. If the output is read slowly, values that have been replaced meanwhile are skipped. If it is
-/// read too slowly even for that, the command prints how many changes were lost, and then all keys again.
+/// read too slowly even for that, the command prints how many changes were lost, and then all keys again. At an
+/// agent that is not ready, the keys follow when it is.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -45,6 +46,9 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let subscribed = client.ask_raw(&Request::Watch(asked::Watch { prefix, prefix_hex }))?;
     if args.json {
         output::print(&format!("{subscribed}\n"))?;
+    }
+    if parse::<Value>(&subscribed)?["ready"] == false {
+        eprintln!("warning: the agent is not ready, so its keys follow when it is; `bruit doctor` says why");
     }
     let seen = limits.follow(&mut client, |line| show(line, args.json))?;
     limits.require_count(seen, "change").map_err(|no| no.advise("`bruit keys` lists all keys"))

@@ -1,6 +1,6 @@
 //! Tests that an agent which has not caught up gives no wrong answer about shared keys.
 
-use crate::support::{Agent, TIMEOUT, bruit, cluster, file_in, scratch};
+use crate::support::{Agent, Client, TIMEOUT, bruit, cluster, file_in, scratch};
 
 #[test]
 fn a_first_agent_that_restarts_in_memory_answers_with_the_keys_of_its_cluster() {
@@ -36,4 +36,20 @@ fn an_agent_without_room_for_the_keys_only_lists_unsets_and_exports_them() {
     let key = listed["keys"][0]["key"].as_str().expect("it holds some keys");
     assert!(bruit(&["export", "--allow-unready", "--control", &b.control], "").stdout.contains(key));
     assert!(!b.ask(&["unset", key]).stderr.contains("not ready"));
+}
+
+#[test]
+fn a_watch_before_the_join_waits_for_the_keys() {
+    let dir = scratch("ready-watch");
+    let a = Agent::start(&dir, "a", &[]);
+    assert_eq!(a.ask(&["set", "color", "red"]).code, 0);
+    a.signal("STOP");
+    let b = Agent::start(&dir, "b", &[&a.addr]);
+    let mut watcher = Client::new(&b);
+    let subscribed = watcher.ask(r#"{"cmd":"watch"}"#);
+    a.signal("CONT");
+    let (key, current) = (watcher.line(), watcher.line());
+    assert!(key["event"] == "state" && key["value"] == "red", "{key}");
+    assert!(current["event"] == "current" && current["keys"] == 1, "{current}");
+    assert_eq!(subscribed["ready"], false);
 }

@@ -91,7 +91,7 @@ pub fn answer(stream: &Stream, gate: &Gate, slot: &Slot) {
             Ok(Request::Answer(asked)) => answering::serve(&mut reader, shared, &asked).map(|()| false),
             Ok(Request::Publish(first)) => publisher.lines(&mut reader, shared, &first).map(|()| true),
             Ok(Request::PublishFrames {}) => publisher.frames(&mut reader, shared).map(|()| false),
-            Ok(Request::Set(first)) if setting::is_plain(&first) => {
+            Ok(ref request) if let Some(first) = state::PlainWrite::of(request) => {
                 setting::answer_all(&mut reader, &shared.replica, first).map(|()| true)
             }
             Ok(Request::Load(asked)) => load::publish(stream, &shared.cx.handle, &asked).map(|()| true),
@@ -306,7 +306,8 @@ fn changes(reader: &mut BufReader<&Stream>, shared: &Shared, asked: &asked::Watc
         Err(no) => return send(&mut stream, &refusal(&no)),
     };
     let hex = asked.prefix_hex.as_ref().map(|hex| ("prefix_hex", hex.as_str().into()));
-    let what = [("prefix", asked.prefix.as_str().into())].into_iter().chain(hex).collect();
+    let ready = ("ready", (!watcher.awaits_readiness()).into());
+    let what = [("prefix", asked.prefix.as_str().into())].into_iter().chain(hex).chain([ready]).collect();
     send_document(&mut stream, &answers::subscribed(shared, what))?;
     duplex::send_only(reader, watcher.closer(), || {
         loop {

@@ -3,6 +3,8 @@
 //! The queue of a watcher holds references to changes, not finished lines. The watcher's own thread looks up the key
 //! when the client reads the line. So a slow client gets the present value, not a past one. If a client is so slow that
 //! changes are lost, it receives a line that says so, and then all watched keys again.
+//!
+//! The first listing waits until the agent is ready, since a client takes it for all keys.
 
 use std::collections::hash_map::DefaultHasher;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +32,8 @@ use crate::running::convert;
 
 /// The most changes that wait for one watcher.
 const WAITING_MAX: usize = 256;
+/// The time between two looks at an agent that is not ready.
+const READY_EVERY: Duration = Duration::from_millis(20);
 
 /// One client that watches keys. Dropping this value ends the watch.
 pub struct Watcher<'a> {
@@ -46,6 +50,8 @@ pub struct Watcher<'a> {
     /// The number of lost changes, if changes were lost and the client therefore needs a new listing of all keys. This
     /// stays set until there is enough memory to begin the listing.
     behind: Option<u64>,
+    /// Whether the first listing has not begun, because the agent was not ready.
+    awaits_readiness: bool,
     attributes: Attributes,
     /// For each shared key, the hash of its name and the hash of the last value that was sent to the client.
     shared_keys: BTreeMap<u64, u64>,
@@ -124,14 +130,40 @@ impl<'a> Watcher<'a> {
             listing: None,
             listed: 0,
             behind: None,
+            awaits_readiness: replica.handle.check_ready_now().is_err(),
             attributes: Attributes::default(),
             shared_keys: BTreeMap::new(),
             reservation,
             gone: Gone::default(),
         };
         replica.watchers.tell_node().map_err(convert::refused)?;
-        watcher.begin(None)?;
+        if !watcher.awaits_readiness {
+            watcher.begin(None)?;
+        }
         Ok(watcher)
+    }
+
+    /// Whether the client gets no keys until the agent is ready.
+    pub const fn awaits_readiness(&self) -> bool {
+        self.awaits_readiness
+    }
+
+    /// Waits until the agent is ready, and begins the first listing. That has all changes until then, so they are dropped.
+    fn begin_when_ready(&mut self, end: Instant) -> Result<(), RecvTimeoutError> {
+        while Instant::now() < end {
+            match self.updates.take(READY_EVERY) {
+                Ok(_) | Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return Err(RecvTimeoutError::Disconnected),
+            }
+            if self.replica.handle.is_ready() {
+                while self.updates.take(Duration::ZERO).is_ok() && Instant::now() < end {}
+                if self.begin(None).is_ok() {
+                    self.awaits_readiness = false;
+                    return Ok(());
+                }
+            }
+        }
+        Err(RecvTimeoutError::Timeout)
     }
 
     /// Returns a function with which another thread ends the changes.
@@ -157,6 +189,9 @@ impl<'a> Watcher<'a> {
     /// If no line comes within `patience`.
     pub fn next(&mut self, patience: Duration) -> Result<Arc<str>, RecvTimeoutError> {
         let end = Instant::now() + patience;
+        if self.awaits_readiness {
+            self.begin_when_ready(end)?;
+        }
         loop {
             if let Some(line) = self.lines.next() {
                 return Ok(line.into());

@@ -26,20 +26,39 @@ const TTL_ADVICE: &str =
 /// The longest time to live of a shared key, in milliseconds: 49 days.
 const TTL_MAX_MS: u64 = u32::MAX as u64;
 
+/// A write that the node has made, and that may not be kept yet.
+pub(super) struct Made<T> {
+    pub answer: T,
+    /// Whether the write is meant to survive this agent. Only such writes have to be kept.
+    pub outlives_agent: bool,
+}
+
+impl<T> Made<T> {
+    pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Made<U> {
+        Made { answer: change(self.answer), outlives_agent: self.outlives_agent }
+    }
+}
+
+/// Writes a key, without waiting.
+pub(super) fn make_set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Made<Written>, Failure> {
+    if !asked.mine {
+        return Ok(Made { answer: write_all(replica, &[asked]).remove(0)?, outlives_agent: true });
+    }
+    let op = operation(asked)?;
+    let outlives_agent = asked.durable || is_durable(replica, &asked.key()?);
+    Ok(Made { answer: set_own(replica, asker, asked, &op)?, outlives_agent })
+}
+
 /// Writes a key, and waits until the write is kept or, if the request asks for it, until enough members hold it.
 pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Written, Failure> {
-    let op = operation(asked)?;
+    // A mistake is reported before any wait.
+    operation(asked)?;
     let waits = asked.waits()?;
     let needs_others = waits.as_ref().is_some_and(|waits| waits.wait > 0.0);
     let waiting = waits.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
     let ttl = if needs_others { ttl_of_overwrite(replica, asked)? } else { None };
     let began = Instant::now();
-    let outlives_agent = !asked.mine || asked.durable || is_durable(replica, &asked.key()?);
-    let written = if asked.mine {
-        set_own(replica, asker, asked, &op)
-    } else {
-        write_all(replica, std::slice::from_ref(asked)).remove(0)
-    }?;
+    let Made { answer: written, outlives_agent } = make_set(replica, asker, asked)?;
     let must_keep = outlives_agent && !asked.quick && waiting.is_none();
     let kept = must_keep.then(|| keep(&replica.handle, asked.timeout_ms)).transpose()?;
     let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;
@@ -68,32 +87,13 @@ fn ttl_of_overwrite(replica: &Replica, asked: &asked::Set) -> Result<Option<Dura
     Ok(reading::holds_value(&replica.handle, &asked.key()?)?.then(|| Duration::from_millis(ttl_ms)))
 }
 
-/// Writes shared keys in their order, and then waits once until all are kept. Returns the answer to each request.
-pub fn set_all(replica: &Replica, requests: &[asked::Set]) -> Vec<Result<Written, Failure>> {
-    let mut answers = write_all(replica, requests);
-    let waiting = requests.iter().zip(&mut answers).filter(|(asked, answer)| !asked.quick && answer.is_ok());
-    let waiting: Vec<_> = waiting.collect();
-    let Some(timeout_ms) = waiting.iter().map(|(asked, _)| asked.timeout_ms).max() else { return answers };
-    let kept = keep(&replica.handle, timeout_ms);
-    for (_, answer) in waiting {
-        match (&kept, &mut *answer) {
-            (Ok(kept), Ok(written)) => written.only_in_memory = *kept == Kept::OnlyInMemory,
-            (Err(no), _) => {
-                *answer = Err(Failure { code: no.code, cause: no.cause.clone(), advice: no.advice.clone() })
-            }
-            (Ok(_), Err(_)) => {}
-        }
-    }
-    answers
-}
-
 /// Writes shared keys in their order, without waiting. Returns the answer to each request.
-fn write_all(replica: &Replica, requests: &[asked::Set]) -> Vec<Result<Written, Failure>> {
+pub(super) fn write_all(replica: &Replica, requests: &[&asked::Set]) -> Vec<Result<Written, Failure>> {
     let mut writes = Vec::with_capacity(requests.len());
     let checks: Vec<_> = requests.iter().map(|asked| checked(replica, asked).map(|write| writes.push(write))).collect();
     let writes = Arc::from(writes);
     let mut outcomes = replica.handle.write_all_shared(&writes).into_iter().zip(writes.iter());
-    let answer = |(asked, check): (&asked::Set, Result<(), Failure>)| {
+    let answer = |(asked, check): (&&asked::Set, Result<(), Failure>)| {
         check?;
         let (outcome, write) = outcomes.next().expect("each write has an outcome");
         let outcome = outcome.map_err(|error| match error {
@@ -262,11 +262,27 @@ fn written(replica: &Replica, key: &[u8], generation: u32, version: u64) -> Writ
 /// Removes the value of a key, and waits as [`set`] does.
 pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Result<Unset, Failure> {
     let (waits, is_quick, asked) = (asked.waits()?, asked.quick, &asked.named());
+    refuse_foreign(asked)?;
+    let waiting = waits.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
+    let Made { answer, outlives_agent } = make_unset(replica, asked)?;
+    let must_keep = outlives_agent && !is_quick && waiting.is_none();
+    let kept = must_keep.then(|| keep(&replica.handle, asked.timeout_ms)).transpose()?;
+    let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;
+    let only_in_memory = is_only_in_memory(replica, kept, outlives_agent && held.is_some());
+    Ok(Unset { held, only_in_memory, ..answer })
+}
+
+fn refuse_foreign(asked: &asked::Named) -> Result<(), Failure> {
     if asked.of.is_some() {
         return Err(Failure::new(Code::Usage, "only its owner can remove an attribute")
             .advise("send the request to the agent that owns it"));
     }
-    let waiting = waits.map(|waits| Waiting::begin(replica, asker, waits)).transpose()?;
+    Ok(())
+}
+
+/// Removes the value of a key, without waiting.
+pub(super) fn make_unset(replica: &Replica, asked: &asked::Named) -> Result<Made<Unset>, Failure> {
+    refuse_foreign(asked)?;
     let (roster, key) = (Roster::now(&replica.handle), asked.key()?);
     refuse_if_ending(replica)?;
     if asked.mine || !reading::holds_value(&replica.handle, &key)? {
@@ -288,9 +304,6 @@ pub fn unset(replica: &Replica, asker: Asker<'_>, asked: &asked::Unset) -> Resul
         replica.handle.write_shared(&write).map_err(|error| refused(replica, error, false))?;
     }
     let (unset, unset_hex) = spelling::said(&key);
-    let must_keep = outlives_agent && !is_quick && waiting.is_none();
-    let kept = must_keep.then(|| keep(&replica.handle, asked.timeout_ms)).transpose()?;
-    let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;
-    let only_in_memory = is_only_in_memory(replica, kept, outlives_agent && held.is_some());
-    Ok(Unset { schema: 1, unset, unset_hex, shared: !asked.mine, held, only_in_memory })
+    let answer = Unset { schema: 1, unset, unset_hex, shared: !asked.mine, held: None, only_in_memory: false };
+    Ok(Made { answer, outlives_agent })
 }
