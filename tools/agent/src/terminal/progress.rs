@@ -51,7 +51,8 @@ impl Line {
         line
     }
 
-    fn hidden() -> Self {
+    /// Creates a progress line that is never shown.
+    pub fn hidden() -> Self {
         let shared = Shared { progress: Mutex::default(), ended: Condvar::new() };
         Self { shared: Arc::new(shared), began: Instant::now(), writer: None, is_direct: false }
     }

@@ -23,6 +23,8 @@ use crate::commands::set::millis;
 const FORMAT: &str = "bruit-keys";
 /// The version of the format that this program writes. It reads all versions up to this one.
 const VERSION: u64 = 1;
+/// The beginning of a warning of `bruit export`. A terminal mixes it into the export, so `bruit import` skips such lines.
+pub const WARNING: &str = "warning: ";
 /// The most mistakes that a message lists.
 const LISTED_MAX: usize = 20;
 

@@ -14,7 +14,7 @@ use bruit_agent::terminal::text;
 
 use super::line::{self, Line};
 use super::room::{self, Size};
-use super::{Content, Mistakes, VERSION, now_ms};
+use super::{Content, Mistakes, VERSION, WARNING, now_ms};
 
 const INPUT: Input<'_> = Input {
     what: "file of keys",
@@ -83,7 +83,7 @@ fn parse(name: &str, text: &str, limits: Size, progress: &Progress) -> Result<Fi
     let mut lines = (1..).zip(lines.map(str::trim)).peekable();
     let (ends_line, mut last) = (text.ends_with('\r'), 0);
     while let Some((number, text)) = lines.next() {
-        if text.is_empty() || text.starts_with('#') || text.starts_with("//") {
+        if text.is_empty() || ["#", "//", WARNING].iter().any(|comment| text.starts_with(comment)) {
             continue;
         }
         progress.show_text(|| format!("checking line {number}"));

@@ -2,7 +2,7 @@
 
 use crate::doctor::said;
 use crate::http;
-use crate::support::{Agent, TIMEOUT, cluster, scratch, until};
+use crate::support::{Agent, TIMEOUT, bruit, cluster, file_in, scratch, until};
 
 #[test]
 fn an_agent_that_restarts_alone_says_so() {
@@ -46,4 +46,32 @@ fn no_wait_succeeds_at_a_stranded_agent() {
             assert!(alone.stderr.contains("bruit remove --missing"), "{alone:?}");
         }
     }
+}
+
+#[test]
+fn a_stranded_agent_replaces_no_backup() {
+    let dir = scratch("stranded-backup");
+    let [mut a, b] = cluster(&dir);
+    assert_eq!(a.ask(&["set", "mode", "old"]).code, 0);
+    drop(b);
+    a.log("stranded");
+    let newer = "{\"key\":\"mode\",\"value\":\"new\"}\n";
+    let backup = file_in(&dir, "backup", newer);
+    let refused = a.ask(&["export", &backup]);
+    assert!(refused.code == 4 && refused.stderr.contains("stranded"), "{refused:?}");
+    assert_eq!(std::fs::read_to_string(&backup).expect("it is kept"), newer);
+    assert_eq!(a.ask(&["export", &backup, "--allow-unready"]).code, 0);
+}
+
+#[test]
+fn an_export_with_its_warning_can_be_imported() {
+    let [mut a, b] = cluster(&scratch("stranded-terminal"));
+    assert_eq!(a.ask(&["set", "mode", "old"]).code, 0);
+    drop(b);
+    a.log("stranded");
+    let out = a.ask(&["export"]);
+    assert!(out.stderr.contains("stranded"), "{out:?}");
+    let as_in_terminal = (out.stderr + &out.stdout).replace('\n', "\r\n");
+    let imported = bruit(&["import", "--dry-run", "--json", "--control", &a.control], &as_in_terminal);
+    assert_eq!(imported.json()["unchanged"], 1, "{imported:?}");
 }
