@@ -22,7 +22,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 }
 
 fn standing(doc: &Info) -> String {
-    let voters = doc.voters.map(|voters| format!(" ({} of {} voters up)", voters.up, voters.declared));
+    let voters = doc.voters.map(|voters| format!(" ({})", voters.seen()));
     let standing = format!("{}{}", doc.standing, voters.unwrap_or_default());
     match doc.stranded {
         Some(stranded) if stranded.counts_voters => format!("{standing}; stranded"),

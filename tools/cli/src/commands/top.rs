@@ -108,8 +108,7 @@ fn figures(status: &Status, paint: Paint) -> String {
     let (counts, agent, traffic) = (&status.counts, &status.agent, &status.traffic);
     let mut members = format!("{} of {} alive", counts.reachable.alive, counts.expected());
     if let Some(voters) = agent.voters {
-        let known = voters.declared.max(voters.known);
-        members += &format!("; {} of {known} voters up, {}", voters.up, agent.standing);
+        members += &format!("; {}, {}", voters.seen(), agent.standing);
     }
     if let Some(fence) = agent.fence {
         members += if fence.valid { ", fence valid" } else { ", fence not valid" };

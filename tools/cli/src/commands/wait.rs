@@ -116,7 +116,7 @@ fn missing(args: &Args, doc: &Members, client: &mut Client) -> Result<Option<Mis
             advice: "start the agents with `--voters N`, or wait for a number of members with `bruit wait --members N`",
         }));
     }
-    let voters = info.voters.map(|seen| format!(" ({} of {} voters up)", seen.up, seen.declared)).unwrap_or_default();
+    let voters = info.voters.map(|seen| format!(" ({})", seen.seen())).unwrap_or_default();
     let what = format!("the standing of {} is {standing}{voters} and not {}", doc.own, wanted.name());
     Ok(Some(if wanted == Standing::Majority { Missing { what, advice: LOST_VOTERS } } else { Missing::new(what) }))
 }

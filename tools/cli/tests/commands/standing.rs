@@ -115,3 +115,26 @@ fn contradictory_voters_are_refused() {
         assert!(out.code != 0 && out.stderr.contains(message), "{args:?}: {out:?}");
     }
 }
+
+#[test]
+fn a_restored_voter_is_told_that_it_has_no_seat() {
+    let dir = scratch("standing-restored");
+    let [folder, copy] = ["data", "copy"].map(|name| dir.join(name).to_str().expect("a plain path").to_owned());
+    let start = |folder: &str| {
+        let voter = ["--voters", "1", "--fence-ttl", "2s", "--minority-writes", "refuse", "--data-dir", folder];
+        Agent::start_with(&dir, "a", &[], &voter)
+    };
+    let a = start(&folder);
+    a.wait(&["--fence"]);
+    assert_eq!(a.ask(&["set", "color", "red", "--timeout", TIMEOUT]).code, 0);
+    drop(a);
+    assert!(std::process::Command::new("cp").args(["-a", &folder, &copy]).status().expect("cp(1)").success());
+    let a = start(&copy);
+    a.wait(&["--members", "1", "--standing", "minority"]);
+    until("it has joined", || a.ask(&["info", "--json"]).json()["phase"] == "joined");
+    let refused = a.ask(&["set", "color", "blue"]);
+    assert!(refused.code == 4 && refused.stderr.contains("force-voters-gone"), "{refused:?}");
+    for said in [refused.stderr, a.ask(&["info"]).stdout, a.ask(&["doctor", "--local"]).stdout] {
+        assert!(said.contains("0 of 1 seats held, 1 voter running without one"), "{said}");
+    }
+}

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Counts, Pairs};
+use crate::terminal::output::count;
 
 /// The answer to `bruit info --json`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -118,7 +119,7 @@ impl Stranded {
     pub const fn remedy(&self) -> &'static str {
         if self.counts_voters {
             "Start the other voters, or repair the network to them. If they are gone for good, or have come back without their \
-             data folders, run `bruit force-voters-gone`"
+             data folders or with copies of them, run `bruit force-voters-gone`"
         } else {
             "Start the other members, or repair the network to them. If they are gone for good, run `bruit remove --missing`"
         }
@@ -212,6 +213,35 @@ pub struct Voters {
     pub known: u32,
     /// The number of voters that the agent's configuration declares.
     pub declared: u32,
+    /// Voters that run, but do not count as up because they have no seat.
+    #[serde(default)]
+    pub without_seat: u32,
+}
+
+impl Voters {
+    /// Returns the numbers, for example `2 of 3 voters up`.
+    #[must_use]
+    pub fn seen(&self) -> String {
+        let Self { up, without_seat, .. } = self;
+        let of = self.known.max(self.declared);
+        if *without_seat == 0 {
+            format!("{up} of {of} voters up")
+        } else {
+            format!("{up} of {of} seats held, {} running without one", count(*without_seat as usize, "voter"))
+        }
+    }
+
+    /// Returns the cause and the remedy if voters without seats keep the agent in the minority.
+    #[must_use]
+    pub const fn lost_seats(&self) -> Option<&'static str> {
+        if self.without_seat == 0 {
+            return None;
+        }
+        Some(
+            "a voter whose data folder is lost, damaged or a restored copy has no seat, and only a majority of the seats \
+             gives it one; if their holders are gone for good, run `bruit force-voters-gone` at one agent",
+        )
+    }
 }
 
 /// The limits of the control socket, and how much of each limit the clients use.

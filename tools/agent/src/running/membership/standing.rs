@@ -9,7 +9,7 @@ use bruit::internals::SeenVoters;
 use bruit::internals::net::SetVotersError;
 use bruit::net::{Handle, Member, Surveyed};
 use bruit::wire::State;
-use bruit::{Event, NodeId, Standing, Voters};
+use bruit::{Event, NodeId, Phase, Standing, Voters};
 
 use crate::config::{MinorityWrites, Settings};
 use crate::protocol::event::Level;
@@ -90,6 +90,22 @@ impl Standings {
         Some(SeenVoters { up: seen.up.min(votes.into()), ..seen })
     }
 
+    /// Returns whether the agent sees a majority of the voters, and how many it sees, in the form that the JSON documents
+    /// have.
+    pub fn described(&self, seen: Option<SeenVoters>) -> (String, Option<view::Voters>) {
+        let standing = seen.map_or(Standing::Undeclared, |seen| seen.standing());
+        (standing.name().to_owned(), seen.map(|seen| self.numbers(seen)))
+    }
+
+    fn numbers(&self, seen: SeenVoters) -> view::Voters {
+        let (voters, members) = (self.voters(), self.handle.members());
+        let is_voter = |member: &&Member| voters.as_ref().is_some_and(|voters| voters.include(tags(&member.tags)));
+        // A suspected member may have failed, and an agent that joins has counted nobody yet.
+        let running = members.iter().filter(|member| member.state == State::Alive).filter(is_voter).count() as u32;
+        let without_seat = if self.handle.phase() == Phase::Joined { running.saturating_sub(seen.up) } else { 0 };
+        view::Voters { up: seen.up, known: seen.known, declared: self.declared(), without_seat }
+    }
+
     /// Returns whether this agent seems to be cut off from all other members. Such an agent takes much longer than
     /// others to declare a member dead, because nobody confirms its suspicions.
     fn is_cut_off(&self, handle: &Handle, members: &[Member]) -> bool {
@@ -153,7 +169,12 @@ impl Standings {
             Standing::Majority | Standing::Undeclared => Level::Info,
             Standing::Minority => Level::Warn,
         };
-        cx.report(level, "standing", fields, &seen.to_string());
+        let numbers = self.numbers(seen);
+        let sentence = match numbers.lost_seats().filter(|_| standing == Standing::Minority) {
+            Some(remedy) => format!("{}, a minority: {remedy}", numbers.seen()),
+            None => seen.to_string(),
+        };
+        cx.report(level, "standing", fields, &sentence);
     }
 
     /// Refuses a write of a shared key if this agent is in the minority, and its settings forbid such writes.
@@ -162,14 +183,16 @@ impl Standings {
             MinorityWrites::Accept => return Ok(()),
             MinorityWrites::Refuse => {}
         }
-        match self.seen(handle) {
-            Some(seen) if seen.standing() == Standing::Minority => Err(Failure::new(
-                Code::NotMet,
-                format_args!("only {} are up, and minority_writes is \"refuse\"", of(&seen)),
-            )
-            .advise("write on the side of the majority, or when `bruit wait --standing majority` succeeds")),
-            _ => Ok(()),
-        }
+        let Some(seen) = self.seen(handle).filter(|seen| seen.standing() == Standing::Minority) else { return Ok(()) };
+        let numbers = self.numbers(seen);
+        let (cause, remedy) = match numbers.lost_seats() {
+            Some(remedy) => (format!("the agent is in the minority ({})", numbers.seen()), remedy),
+            None => (
+                format!("only {} are up", of(&seen)),
+                "write on the side of the majority, or when `bruit wait --standing majority` succeeds",
+            ),
+        };
+        Err(Failure::new(Code::NotMet, format_args!("{cause}, and minority_writes is \"refuse\"")).advise(remedy))
     }
 }
 
@@ -188,14 +211,6 @@ impl Electorate {
         let (held, of) = (held as u32, self.declared.max(voters().count() as u32));
         self.minority.map_or((held, of), |seen| (held.min(seen.up), of.max(seen.known)))
     }
-}
-
-/// Returns whether the agent sees a majority of the voters, and how many it sees, in the form that the JSON documents
-/// have. `declared` is the number in the configuration.
-pub fn described(seen: Option<SeenVoters>, declared: u32) -> (String, Option<view::Voters>) {
-    let standing = seen.map_or(Standing::Undeclared, |seen| seen.standing());
-    let voters = seen.map(|seen| view::Voters { up: seen.up, known: seen.known, declared });
-    (standing.name().to_owned(), voters)
 }
 
 fn of(seen: &SeenVoters) -> String {

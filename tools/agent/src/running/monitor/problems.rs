@@ -199,12 +199,14 @@ fn of_agent(status: &Status, seeds: &[String], obstacle: Option<&str>, found: &m
     }
     if let Some(voters) = agent.voters.filter(|_| agent.standing == "minority") {
         let of = voters.known.max(voters.declared);
-        found.add(
-            Severity::Critical,
-            "minority",
-            format!("This agent is in the minority: it sees {} of {of} voters", voters.up),
-            Stranded { up: voters.up, of, counts_voters: true }.remedy(),
-        );
+        let (seen, remedy) = match voters.lost_seats() {
+            Some(remedy) => (voters.seen(), format!("Waiting may not help: {remedy}")),
+            None => {
+                let stranded = Stranded { up: voters.up, of, counts_voters: true };
+                (format!("it sees {}", stranded.seen()), stranded.remedy().to_owned())
+            }
+        };
+        found.add(Severity::Critical, "minority", format!("This agent is in the minority: {seen}"), &remedy);
     }
     if agent.fence.is_some_and(|fence| !fence.valid) {
         found.add(

@@ -16,7 +16,7 @@ use crate::protocol::status::{
 };
 use crate::protocol::view::Usage;
 use crate::running::convert;
-use crate::running::membership::{departures, standing};
+use crate::running::membership::departures;
 use crate::running::network::seeds;
 use crate::running::shared::Shared;
 use crate::terminal::output::count;
@@ -125,7 +125,7 @@ fn summary(status: &Status) -> String {
 
 fn about(shared: &Shared, snapshot: &Snapshot) -> About {
     let info = &snapshot.info;
-    let (standing, voters) = standing::described(snapshot.voters, shared.standings.declared());
+    let (standing, voters) = shared.standings.described(snapshot.voters);
     About {
         name: info.name.to_string(),
         cluster: info.cluster.clone(),

@@ -17,7 +17,7 @@ use crate::protocol::{Request, Subscribe, event};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
 use crate::running::clients::{farewells, lines, quotas, unread};
 use crate::running::convert::{fence, millis, phase, refused, zone};
-use crate::running::membership::{departures, standing};
+use crate::running::membership::departures;
 use crate::running::network::seeds;
 use crate::running::shared::Shared;
 use crate::running::state::{folds, storage};
@@ -97,7 +97,7 @@ fn member(m: bruit::net::Member, heard: &HashMap<NodeId, Duration>) -> Member {
 /// Returns the answer to the command `bruit info`, which describes this agent.
 pub fn info(shared: &Shared) -> Info {
     let info = shared.cx.handle.info();
-    let (standing, voters) = standing::described(shared.standings.seen(&shared.cx.handle), shared.standings.declared());
+    let (standing, voters) = shared.standings.described(shared.standings.seen(&shared.cx.handle));
     let answers = info.since_last_round < monitor::SLOW_AFTER;
     Info {
         schema: 1,

@@ -75,7 +75,7 @@ function tiles() {
   ];
   if (agent.voters) {
     const fence = agent.fence ? (agent.fence.valid ? "fence valid" : "fence not valid") : "no fence";
-    all.splice(1, 0, ["Voters up", `${agent.voters.up} of ${Math.max(agent.voters.known, agent.voters.declared)}`, `${agent.standing}, ${fence}`, agent.voters.up]);
+    all.splice(1, 0, [agent.voters.without_seat ? "Seats held" : "Voters up", `${agent.voters.up} of ${Math.max(agent.voters.known, agent.voters.declared)}`, `${agent.standing}, ${fence}`, agent.voters.up]);
   }
   if (agent.storage) {
     const { stored_ago_ms: ago, failing, current, snapshots } = agent.storage;
