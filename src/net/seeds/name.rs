@@ -2,11 +2,13 @@
 //! optional, and a link-local address names its interface.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6, ToSocketAddrs};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6, ToSocketAddrs, UdpSocket};
 use std::str::FromStr;
 
 /// The port on which a node listens by default. It also completes addresses that are given without a port.
 pub const DEFAULT_PORT: u16 = 4100;
+/// The lowest port that needs no privilege. A lower number at the end of an IPv6 address is hardly meant as a port.
+pub const PORT_MIN: u16 = 1_024;
 
 /// The address of a node through which another one joins the cluster: the name or IP address of its host, and a port.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,6 +66,9 @@ pub fn split(text: &str) -> Result<(&str, Option<u16>), String> {
     if text.contains(',') {
         return Err(format!("`{text}` is a list; give each address by itself"));
     }
+    if let Some((host, port)) = port_without_brackets(text).filter(|(host, port)| is_meant_as_port(text, host, *port)) {
+        return Err(needs_brackets(host, port));
+    }
     let (host, port) = match text.strip_prefix('[').map(|rest| rest.split_once(']')) {
         Some(Some((host, ""))) => (host, None),
         Some(Some((host, port))) => (host, Some(port.strip_prefix(':').unwrap_or_default())),
@@ -76,6 +81,37 @@ pub fn split(text: &str) -> Result<(&str, Option<u16>), String> {
     }
     let port = port.map(|port| port.parse().map_err(|_| format!("`{text}`: a port is a number up to 65535")));
     Ok((host, port.transpose()?))
+}
+
+/// Returns the parts of a text that can be read as an IPv6 address and a port, without brackets. It may be an address too.
+#[must_use]
+pub fn port_without_brackets(text: &str) -> Option<(&str, u16)> {
+    let (host, port) = text.rsplit_once(':')?;
+    host.split('%').next()?.parse::<Ipv6Addr>().ok()?;
+    Some((host, port.parse().ok()?))
+}
+
+/// Whether the last part of such a text is a port: the whole is no address, or this host has only the address before that
+/// part. If the host's addresses do not decide it, only the default port is taken for one.
+fn is_meant_as_port(text: &str, host: &str, port: u16) -> bool {
+    let Some(Ok((whole, _))) = parse_ip(text) else { return true };
+    let is_own = |ip: IpAddr| !ip.is_unspecified() && UdpSocket::bind((ip, 0)).is_ok();
+    if port < PORT_MIN {
+        return false;
+    }
+    match (host.parse().is_ok_and(is_own), is_own(whole)) {
+        (true, false) => true,
+        (false, true) => false,
+        (true, true) | (false, false) => port == DEFAULT_PORT,
+    }
+}
+
+/// Returns the message for an IPv6 address and a port that lack brackets.
+#[must_use]
+pub fn needs_brackets(host: &str, port: u16) -> String {
+    let whole = format!("{host}:{port}");
+    let other = whole.parse::<Ipv6Addr>().map(|_| format!(", or [{whole}]:PORT if all of it is the address"));
+    format!("`{whole}` needs brackets around its IPv6 address; write [{host}]:{port}{}", other.unwrap_or_default())
 }
 
 /// Parses `host` as an IP address. Returns the address, and the index of the interface that `host` names after a `%`,
@@ -115,6 +151,8 @@ mod tests {
             ("127.0.0.1:5000", "127.0.0.1:5000"),
             ("::1", "[::1]:4100"),
             ("[::1]", "[::1]:4100"),
+            ("fd77::2:23", "[fd77::2:23]:4100"),
+            ("[fd77::2:4100]:5000", "[fd77::2:4100]:5000"),
             ("[::1]:5000", "[::1]:5000"),
             ("fe80::1%lo", "[fe80::1%lo]:4100"),
             ("[fe80::1%lo]:5000", "[fe80::1%lo]:5000"),
@@ -138,6 +176,10 @@ mod tests {
             ("[::1", "no closing bracket"),
             ("udp://a:4100", "is not an address; write only HOST or HOST:PORT"),
             ("[::1]5000", "a port is a number"),
+            ("fd77::2:4100", "write [fd77::2]:4100, or [fd77::2:4100]:PORT if"),
+            ("fd77::2:25100", "write [fd77::2]:25100"),
+            ("1:2:3:4:5:6:7:8:80", "write [1:2:3:4:5:6:7:8]:80"),
+            ("fe80::1%lo:5000", "write [fe80::1%lo]:5000"),
         ];
         for (text, mistake) in cases {
             let said = text.parse::<Seed>().expect_err(text);

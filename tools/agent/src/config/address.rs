@@ -21,7 +21,10 @@ impl FromStr for HttpAddr {
                 "`{text}` is only a port; write 127.0.0.1:{port} for this host alone, or 0.0.0.0:{port} for all hosts"
             ));
         }
-        if parse_ip(split(text.trim())?.0).is_none() {
+        if text.contains('/') {
+            return Err(format!("`{text}` is not an address; write only IP:PORT, as in 127.0.0.1:9464"));
+        }
+        if split(text.trim()).is_ok_and(|(host, _)| parse_ip(host).is_none()) {
             return Err(format!("`{text}` has no IP address; write one with the port, as in 127.0.0.1:9464"));
         }
         let addr = socket_addr(text, 0)?;
@@ -38,6 +41,16 @@ impl FromStr for HttpAddr {
 /// A message for people that says what is wrong with the text.
 pub fn socket_addr(text: &str, port: u16) -> Result<SocketAddr, String> {
     let text = text.trim();
+    // The messages of `split` permit a name.
+    if let Ok(port) = text.strip_prefix(':').unwrap_or(text).parse::<u16>() {
+        return Err(format!(
+            "`{text}` is only a port; write an IP address of this host before it, as in 10.0.0.1:{port}, or bind to \
+             0.0.0.0:{port} for all of them"
+        ));
+    }
+    if text.is_empty() || text.starts_with(':') && !text.starts_with("::") || text.contains(['/', ' ', '\t']) {
+        return Err(format!("`{text}` is not an address; write only IP or IP:PORT, as in 10.0.0.1:4100"));
+    }
     let (host, given) = split(text)?;
     let (ip, scope) = parse_ip(host).ok_or_else(|| {
         format!("an address like \"10.0.0.1:4100\" is expected, not `{text}`; write the IP address, not a name")

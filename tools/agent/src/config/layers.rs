@@ -212,7 +212,8 @@ impl Layers {
         }
         for key in KEYS.iter().filter(|key| which(key)) {
             let Some((name, value)) = env.iter().find(|(name, _)| *name == key.variable()) else { continue };
-            match (key.from_text)(&mut self.settings, slips::meant(key, value)) {
+            let Some(value) = slips::meant(key, value) else { continue };
+            match (key.from_text)(&mut self.settings, value) {
                 Ok(()) => drop(self.origins.insert(key.path, Origin::Env(name.clone()))),
                 Err(why) => self.mistakes.push((usize::MAX, format!("{name}: {why}"))),
             }

@@ -6,17 +6,21 @@
 
 use std::path::{Path, PathBuf};
 
+use bruit::internals::net::seeds::name::{PORT_MIN, needs_brackets, port_without_brackets, split};
+
 use super::{Key, Origin, Resolved, Setting};
 use crate::terminal::slip::{Slip, cleaned, cleaned_path, missing_part, unquoted};
 
-/// Returns the text that the variable of a key stands for.
-pub fn meant<'a>(key: &Key, value: &'a str) -> &'a str {
-    match key.path {
+/// Returns the text that the variable of a key stands for. An empty one counts as not set, since environment files pass
+/// on variables that nobody has set. So does a list of such variables.
+pub fn meant<'a>(key: &Key, value: &'a str) -> Option<&'a str> {
+    let is_empty = cleaned(value).chars().all(|char| char == ',' || char.is_whitespace());
+    (!is_empty).then(|| match key.path {
         // The quotes may be meant for the shell that runs the command.
         "on_event" => value.trim_end_matches('\r'),
         _ if key.kind == PathBuf::KIND => cleaned_path(Path::new(value)).to_str().unwrap_or(value),
         _ => cleaned(value),
-    }
+    })
 }
 
 /// A slip in the value of a key.
@@ -46,7 +50,19 @@ pub fn find(resolved: &Resolved) -> Vec<Found> {
     let paths = [("control", &settings.control), ("key_file", &settings.key_file), ("data_dir", &settings.data_dir)];
     found.extend(paths.into_iter().filter_map(|(key, path)| in_path(resolved, key, path.as_deref()?)));
     found.extend(settings.on_event.as_deref().and_then(in_command));
+
+    let advertised = settings.advertise.filter(|addr| addr.port() == 0).map(|addr| addr.ip().to_string());
+    let addresses =
+        settings.join.iter().map(|seed| ("join", seed)).chain(advertised.iter().map(|ip| ("advertise", ip)));
+    found.extend(addresses.filter_map(|(key, text)| in_address(key, text.trim(), settings.bind.port())));
     found
+}
+
+/// Finds an IPv6 address that ends with the port on which the agent listens. The parser has refused the other
+/// addresses whose last part is a port.
+fn in_address(key: &'static str, text: &str, own_port: u16) -> Option<Found> {
+    let (host, port) = port_without_brackets(text).filter(|(_, port)| *port == own_port && *port >= PORT_MIN)?;
+    split(text).is_ok().then(|| Found { key, message: needs_brackets(host, port), is_mistake: true })
 }
 
 /// Returns a slip that only the line of an environment file has: a comment, or a quote without its partner.
@@ -171,8 +187,16 @@ mod tests {
                 }
             }
         }
-        assert_eq!(variable("data_dir", "\"\"").expect("no folder").settings.data_dir(), None);
         assert_refused(variable("join", r#""a","b""#), "has quotes");
+    }
+
+    #[test]
+    fn an_empty_variable_is_not_set() {
+        for key in KEYS.iter().filter(|key| key.path != "voters") {
+            for empty in ["", "\r", "\"\"", " ", ","] {
+                assert!(!variable(key.path, empty).expect(key.path).is_set(key), "{}={empty:?}", key.path);
+            }
+        }
     }
 
     #[test]
