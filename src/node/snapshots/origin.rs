@@ -1,7 +1,8 @@
 //! Keeps the keys that a node has restored out of other clusters. [`belonging`](crate::life::belonging) has the rule.
 //!
 //! A joining node decides when it has the member list, before it has sent any key. One that has founded a cluster decides
-//! at each hello and cookie of another cluster's member. If the cluster is not its own, it ends.
+//! at each hello and cookie of another cluster's member. If the cluster is not its own, it ends. One that has founded a
+//! cluster with another encryption key treats joining nodes in the same way, since they would get its keys.
 
 use arrayvec::ArrayVec;
 
@@ -9,7 +10,7 @@ use crate::context::{Message, Sender};
 use crate::events::{Event, JoinRefusal};
 use crate::life::belonging::{Acquaintance, Found, KeyMatch};
 use crate::node::Node;
-use crate::seal::{KEYS_MAX, Key};
+use crate::seal::{KEYS_MAX, Key, Sealing};
 use crate::snapshot::{Kind, put_with};
 use crate::state::{IMPORT_KEY, SharedValue};
 use crate::types::{BootId, DropReason, Instant, Phase, Span};
@@ -29,6 +30,8 @@ pub(super) struct Origin {
     keys: ArrayVec<u64, KEYS_MAX>,
     /// Whether the node has not been in a cluster with others since.
     is_unconfirmed: bool,
+    /// Whether the node has started with one of these encryption keys. Those that it has got since then succeed them.
+    has_started_with_key: bool,
     /// The facts from the member through which this node joins.
     supplier: Found,
     /// The time of the first and of the last hello from a cluster that may be another one.
@@ -41,12 +44,36 @@ pub(super) struct Origin {
 
 impl Origin {
     /// Reads the record with the fingerprints, if there is one. `key_id` is the id of the key that sealed, or 0.
-    pub fn new(record: Option<&[u8]>, key_id: u8) -> Self {
+    pub fn new(record: Option<&[u8]>, key_id: u8, sealing: Option<&Sealing>) -> Self {
         let keys = match record {
             Some(body) => body.as_chunks().0.iter().map(|bytes| u64::from_le_bytes(*bytes)).take(KEYS_MAX).collect(),
             None => (key_id != 0).then_some(u64::from(key_id)).into_iter().collect(),
         };
-        Self { keys, is_unconfirmed: true, supplier: Found::default(), greeted: None, asked_at: None, known: None }
+        let origin = Self {
+            keys,
+            is_unconfirmed: true,
+            has_started_with_key: false,
+            supplier: Found::default(),
+            greeted: None,
+            asked_at: None,
+            known: None,
+        };
+        Self { has_started_with_key: origin.has_key_of(sealing), ..origin }
+    }
+
+    /// Whether the snapshot was stored with one of these encryption keys.
+    fn has_key_of(&self, sealing: Option<&Sealing>) -> bool {
+        sealing.is_some_and(|sealing| sealing.keys().iter().any(|key| self.has_key(key)))
+    }
+
+    /// Whether the node has had a stored encryption key, and has replaced it while running.
+    fn is_key_replaced(&self, sealing: Option<&Sealing>) -> bool {
+        self.has_started_with_key && !self.has_key_of(sealing)
+    }
+
+    /// Whether nothing links the node's encryption keys to the stored ones, so that it may have founded another cluster.
+    fn is_key_foreign(&self, sealing: Option<&Sealing>) -> bool {
+        self.is_unconfirmed && !self.keys.is_empty() && !self.has_started_with_key && !self.has_key_of(sealing)
     }
 
     /// Notes that the node is a member together with others.
@@ -86,11 +113,11 @@ impl Node {
     }
 
     /// Writes the fingerprints of the encryption keys. A node that has met nobody keeps those that it has restored, or a
-    /// second restart would make any key its own.
+    /// second restart would make any key its own. Only replacing them while it runs does that.
     pub(super) fn write_key_fingerprints(&self, origin: Option<&Origin>, out: &mut Vec<u8>) {
         put_with(out, Kind::KeyFingerprints, |out| {
             let mut put = |fingerprint: u64| out.extend_from_slice(&fingerprint.to_le_bytes());
-            if let Some(origin) = origin.filter(|origin| origin.is_unconfirmed) {
+            if let Some(origin) = origin.filter(|it| it.is_unconfirmed && !it.is_key_replaced(self.sealing())) {
                 origin.keys.iter().copied().for_each(put);
             } else if let Some(sealing) = self.sealing() {
                 sealing.keys().iter().for_each(|key| put(key.fingerprint().0));
@@ -161,7 +188,7 @@ impl Node {
         }
     }
 
-    /// Answers a hello if it comes from a member of a cluster that may be another one. Returns `None` for other hellos.
+    /// Answers a hello if it comes from a node of a cluster that may be another one. Returns `None` for other hellos.
     ///
     /// The answer admits nobody, but shows what this node remembers. A hello in return asks what the sender remembers. If
     /// its cluster keeps greeting this node as a seed, the node ends.
@@ -171,15 +198,16 @@ impl Node {
         hello: Hello,
         has_import: bool,
     ) -> Option<Result<(), DropReason>> {
-        let is_of_stranger = hello.joined && sender.id != self.cx.me.id && self.origin()?.known != Some(sender.boot);
+        let may_be_foreign = hello.joined || self.origin()?.is_key_foreign(self.sealing());
+        let is_of_stranger = may_be_foreign && sender.id != self.cx.me.id && self.origin()?.known != Some(sender.boot);
         if !is_of_stranger || !self.is_joined_apart_from(&sender, has_import) {
             return None;
         }
         let (now, interval) = (self.cx.now(), self.cx.params.hello_interval);
         let pause_max = self.cx.params.revive_interval * 2 + GREETED_FOR;
-        // A node at an address that this one greets asks back with a hello too.
-        let is_unasked =
-            !hello.is_search() && !self.members.join.targets.iter().any(|target| target.addr == sender.addr);
+        // A member at an address that this node greets asks back with a hello too.
+        let asks_back = hello.joined && self.members.join.targets.iter().any(|target| target.addr == sender.addr);
+        let is_unasked = !hello.is_search() && !asks_back;
         let origin = self.origin_mut()?;
         let first = origin.greeted.filter(|(_, last)| now.since(*last) < pause_max).map_or(now, |(first, _)| first);
         if is_unasked {

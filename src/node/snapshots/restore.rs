@@ -117,9 +117,9 @@ impl Node {
         self.states.end_restore(&mut self.cx);
         self.members.set_phase(&mut self.cx, Phase::Idle);
         self.cx.counters = counters;
+        let origin = Origin::new(frame.key_fingerprints, frame.own.key, self.sealing());
         if let Some(snapshots) = &mut self.snapshots {
-            let has_keys = self.states.store.has_durable_entries();
-            snapshots.origin = has_keys.then(|| Origin::new(frame.key_fingerprints, frame.own.key));
+            snapshots.origin = self.states.store.has_durable_entries().then_some(origin);
             let status = &mut snapshots.status;
             (status.stored_wall_ms, status.bytes) = (Some(frame.wall_ms), stored_len);
             status.restored_keys = self.states.reader().live_len();

@@ -94,6 +94,56 @@ fn a_moved_folder_stops_its_agent_and_can_be_exported() {
 }
 
 #[test]
+fn a_founder_with_another_key_gives_its_keys_to_no_stranger() {
+    let dir = scratch("kept-founder");
+    let [first, second] = [("first", OLD), ("second", NEW)].map(|(name, key)| key_file(&dir, name, key));
+    let moved = ready(start(&dir, "moved", &[], &["--key-file", &first]));
+    write(&moved, &["set", "password", "secret"]);
+    crash(moved);
+    let mut moved = ready(start(&dir, "moved", &[], &["--key-file", &second]));
+    let other = start(&dir, "other", &[&moved.addr], &["--key-file", &second]);
+    until("the founder ends", || {
+        assert_eq!(other.ask(&["get", "password"]).stdout, "");
+        moved.ask(&["info"]).code != 0
+    });
+    assert_eq!(moved.log("join_refused")["reason"], "foreign_folder");
+}
+
+#[test]
+fn members_that_restart_with_a_new_key_find_each_other() {
+    let dir = scratch("kept-new-key");
+    let [first, second] = [("first", OLD), ("second", NEW)].map(|(name, key)| key_file(&dir, name, key));
+    let a = ready(start(&dir, "a", &[], &["--key-file", &first]));
+    let b = ready(start(&dir, "b", &[&a.addr], &["--key-file", &first]));
+    write(&a, &["set", "password", "secret", "--wait", "100%"]);
+    [a, b].into_iter().for_each(crash);
+    let a = ready(start(&dir, "a", &[], &["--key-file", &second]));
+    let _b = start(&dir, "b", &[&a.addr], &["--key-file", &second]);
+    a.wait(&["--members", "2"]);
+    let c = ready(start(&dir, "c", &[&a.addr], &["--key-file", &second]));
+    assert_eq!(c.ask(&["get", "password"]).stdout, "secret\n");
+}
+
+#[test]
+fn a_lone_agent_that_has_replaced_its_key_takes_members() {
+    let dir = scratch("kept-replaced");
+    let file = key_file(&dir, "keys", OLD);
+    let a = ready(start(&dir, "a", &[], &["--key-file", &file]));
+    write(&a, &["set", "password", "secret"]);
+    crash(a);
+    let a = ready(start(&dir, "a", &[], &["--key-file", &file]));
+    for keys in [format!("{NEW}\n{OLD}"), NEW.to_owned()] {
+        key_file(&dir, "keys", &keys);
+        assert_eq!(a.ask(&["reload"]).code, 0);
+    }
+    write(&a, &["set", "later", "v"]);
+    crash(a);
+    let a = ready(start(&dir, "a", &[], &["--key-file", &file]));
+    let b = ready(start(&dir, "b", &[&a.addr], &["--key-file", &file]));
+    assert_eq!(b.ask(&["get", "password"]).stdout, "secret\n");
+}
+
+#[test]
 fn an_old_folder_does_not_double_imported_counters() {
     let (old_dir, dir) = (scratch("kept-old"), scratch("kept-recovered"));
     let a = start(&old_dir, "a", &[], &[]);
