@@ -44,6 +44,10 @@ pub trait Disk {
     fn birth(&mut self, _name: &'static str) -> io::Result<u32> {
         Ok(0)
     }
+    /// Whether a file is the one for which [`Disk::birth`] has returned this number, and no copy of it.
+    fn has_birth(&mut self, name: &'static str, birth: u32) -> io::Result<bool> {
+        Ok(self.birth(name)? == birth)
+    }
     /// Whether this disk has [`Disk::reopen`]. If not, each change writes a whole snapshot.
     fn can_reopen(&self) -> bool {
         false
@@ -122,6 +126,15 @@ pub(crate) fn has_state(file: Vec<u8>) -> bool {
     !matches!(file::read(file), Ok(None))
 }
 
+/// Whether the newest of the files of a folder has keys or changed tags, or one cannot be understood.
+#[cfg(feature = "net")]
+pub(crate) fn may_have_keys(files: Vec<Vec<u8>>) -> bool {
+    let contents: Option<Vec<Content>> = files.into_iter().map(|file| file::read(file).ok().flatten()).collect();
+    let Some(contents) = contents else { return true };
+    let newest = contents.iter().max_by_key(|content| content.sequence);
+    newest.is_some_and(|content| !snapshot::holds_nothing(&content.records))
+}
+
 /// Returns the content of a file if it has an intact snapshot, and whether the file is damaged.
 fn check(disk: &mut impl Disk, name: &'static str) -> Result<(Option<Content>, bool), FolderError> {
     let content = match disk.read(name) {
@@ -190,7 +203,7 @@ impl<D: Disk> Folder<D> {
             None => {}
         }
         let is_copy = match files[newer].as_ref().and_then(|content| content.birth) {
-            Some(birth) => disk.birth(FILES[newer]).map_err(FolderError::Io)? != birth,
+            Some(birth) => !disk.has_birth(FILES[newer], birth).map_err(FolderError::Io)?,
             None => false,
         };
         // A damaged file may have had the last changes.

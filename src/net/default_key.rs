@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::config::Params;
 use crate::net::error::StartError;
-use crate::net::key_file;
+use crate::net::key_file::{self, shell_word};
 use crate::net::seeds::{ANSWER_WITHIN, Resolver, Seed};
 use crate::net::system::folders::{create_private_file, create_private_folder, sync_folder};
 use crate::seal::{Key, Keyring, Sealing, key_text};
@@ -185,13 +185,6 @@ impl DefaultKeyError {
             ),
         }
     }
-}
-
-/// Returns a path as one word of a shell command.
-fn shell_word(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    let is_plain = text.chars().all(|char| char.is_alphanumeric() || "/._-".contains(char));
-    if is_plain { text.into_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 impl fmt::Display for DefaultKeyError {

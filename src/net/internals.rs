@@ -9,10 +9,15 @@ pub use crate::net::system::address::{default_bind, reaches, source_towards};
 pub use crate::net::values::{Ranges, Setup, Suspicion, Zone};
 pub use crate::net::view::DEPARTURE_KEY;
 
+/// Looks at data folders without a node.
+pub mod data_dir {
+    pub use crate::net::data_dir::{has_unused_keys, memory_bytes};
+}
+
 /// Reads files with keys.
 #[cfg(feature = "seal")]
 pub mod key_file {
-    pub use crate::net::key_file::{exposing_mode, read};
+    pub use crate::net::key_file::{exposure, read};
 }
 
 /// Resolves the names of seeds.

@@ -4,12 +4,12 @@ use core::time::Duration;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::folder::{self, Disk, FILES, FolderError};
 use crate::net::channels::ending;
+use crate::net::system::created_at;
 use crate::net::system::folders::{FolderLock, create_private_file, create_private_folder, sync_folder};
 use crate::net::wakeups::reader_backoff::poll_until;
 
@@ -134,7 +134,11 @@ impl Disk for RealDisk {
     }
 
     fn birth(&mut self, name: &'static str) -> io::Result<u32> {
-        birth(&self.dir.join(name))
+        births(&self.dir.join(name)).map(|[best, _]| best)
+    }
+
+    fn has_birth(&mut self, name: &'static str, birth: u32) -> io::Result<bool> {
+        Ok(births(&self.dir.join(name))?.contains(&birth))
     }
 
     fn can_reopen(&self) -> bool {
@@ -229,13 +233,25 @@ fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
-/// Returns a hash of the time at which a file was created or, if the system does not tell that, of its inode.
-fn birth(path: &Path) -> io::Result<u32> {
-    let found = path.metadata()?;
-    let created = found.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map(|since| since.as_nanos());
+/// Returns the births that a file can have been written with: a hash of the time at which it was created, and one of its
+/// inode. The second stands in for the first if the system does not tell that time.
+///
+/// A hash shows its own kind. So a file that was written with the time is never judged by its inode, which a restored
+/// backup may get again.
+fn births(path: &Path) -> io::Result<[u32; 2]> {
     #[cfg(unix)]
-    let created = created.filter(|nanos| *nanos > 0).or(Some(std::os::unix::fs::MetadataExt::ino(&found).into()));
-    Ok(xxh3_64(&created.unwrap_or(0).to_le_bytes()) as u32)
+    let inode = std::os::unix::fs::MetadataExt::ino(&path.metadata()?).into();
+    #[cfg(not(unix))]
+    let inode = 0;
+    let created = created_at(path)?.filter(|since| !since.is_zero()).map_or(inode, |since| since.as_nanos());
+    Ok([created, inode].map(|number: u128| xxh3_64(&number.to_le_bytes()) as u32))
+}
+
+/// Whether no node uses a folder, and it has keys. A file that cannot be read may have some.
+pub fn has_unused_keys(dir: &Path) -> bool {
+    let is_free = FolderLock::default().take(dir, false).unwrap_or(false);
+    let files = || FILES.iter().filter_map(|name| read(&dir.join(name)).transpose()).collect::<io::Result<Vec<_>>>();
+    is_free && files().ok().is_none_or(folder::may_have_keys)
 }
 
 /// The length of a file, and its first checksum. Unlike an inode, they survive a copy and a new mount.
@@ -345,6 +361,26 @@ impl OwnFiles {
             Ok(Difference::Lost)
         } else {
             Ok(Difference::None)
+        }
+    }
+}
+
+#[cfg(all(test, unix, not(miri)))]
+mod tests {
+    use std::os::unix::fs::MetadataExt;
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    /// Earlier builds have stored the time with glibc, and the inode with musl.
+    #[test]
+    fn a_file_has_the_birth_that_any_build_has_stored() {
+        let path = std::env::current_exe().expect("the path of this program");
+        let about = path.metadata().expect("it exists");
+        let created = about.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map(|it| it.as_nanos());
+        let found = births(&path).expect("it exists");
+        for stored in created.filter(|nanos| *nanos > 0).into_iter().chain([about.ino().into()]) {
+            assert!(found.contains(&(xxh3_64(&stored.to_le_bytes()) as u32)), "{stored}");
         }
     }
 }

@@ -20,13 +20,15 @@ pub(crate) struct SnapshotSender {
     finished: Outlet<Finished>,
     ended_node: Sender<Node>,
     /// A stack of the free buffers. All buffers together have room for a whole snapshot.
-    free: Vec<Box<[u8]>>,
+    ///
+    /// Each is empty until its first use. An allocator may write the zeros of a full one, and so make all of them resident.
+    free: Vec<Vec<u8>>,
     /// The number of jobs that the thread has not returned yet.
     in_flight: usize,
     /// The number of snapshots that could not be stored so far.
     attempt: u64,
     /// The buffer that is being filled, and the part that it holds so far.
-    filling: Option<(SnapshotPart, Box<[u8]>)>,
+    filling: Option<(SnapshotPart, Vec<u8>)>,
     pace: Pace,
     watchdog: Watchdog,
     status: Arc<StorageStatus>,
@@ -46,7 +48,7 @@ impl SnapshotSender {
             jobs,
             finished,
             ended_node,
-            free: (0..buffers).map(|_| vec![0; BUFFER_LEN].into_boxed_slice()).collect(),
+            free: (0..buffers).map(|_| Vec::with_capacity(BUFFER_LEN)).collect(),
             in_flight: 0,
             attempt: 0,
             filling: None,
@@ -108,7 +110,7 @@ impl SnapshotSender {
         finding == Some(Finding::Hangs)
     }
 
-    fn send(&mut self, part: Option<(SnapshotPart, Box<[u8]>)>) {
+    fn send(&mut self, part: Option<(SnapshotPart, Vec<u8>)>) {
         self.in_flight += 1;
         let has_room = self.jobs.put(Job { attempt: self.attempt, part });
         debug_assert!(has_room, "the queue has room for all jobs");
@@ -125,7 +127,9 @@ impl SnapshotSender {
         self.part_due(node).filter(|at| *at <= now)?;
         if self.filling.is_none() {
             let empty = SnapshotPart { len: 0, is_first: false, is_addition: false, is_last: false, is_behind: false };
-            self.filling = Some((empty, self.free.pop()?));
+            let mut buffer = self.free.pop()?;
+            buffer.resize(BUFFER_LEN, 0);
+            self.filling = Some((empty, buffer));
             self.pace.note_buffer(self.free.len());
         }
         let (whole, buffer) = self.filling.as_mut()?;

@@ -19,6 +19,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use std::{io, thread};
 
 use self::disk::RealDisk;
+use crate::config::Params;
 use crate::folder::{FILES, Folder, FolderError};
 use crate::net::channels::shared::Shared;
 use crate::net::channels::storage::{Storage, StorageStatus};
@@ -30,6 +31,7 @@ use crate::net::wakeups::mailbox::{Receiver, from_loop};
 use crate::node::{Node, SnapshotPart};
 use loop_side::IN_FLIGHT_MAX;
 
+pub use disk::has_unused_keys;
 pub(crate) use loop_side::SnapshotSender;
 
 /// The length of a buffer in bytes.
@@ -68,6 +70,17 @@ impl StartError {
     }
 }
 
+/// Returns the number of buffers that hold a whole snapshot. An eighth more is for the changes during a sprint.
+fn buffers(params: &Params) -> usize {
+    (Node::snapshot_len_max(&params.limits) / 8 * 9).div_ceil(BUFFER_LEN).max(IN_FLIGHT_MAX)
+}
+
+/// Returns the bytes that a data folder adds to the memory of a node.
+#[must_use]
+pub fn memory_bytes(params: &Params) -> usize {
+    buffers(params) * BUFFER_LEN
+}
+
 /// Restores a node from a folder, and starts the thread that writes its snapshots.
 pub(crate) fn open(dir: &Path, node: &mut Node, shared: &Arc<Shared>) -> Result<SnapshotSender, StartError> {
     let dir = std::path::absolute(dir).map_err(|error| refusal(dir, FolderError::Io(error)))?;
@@ -75,15 +88,14 @@ pub(crate) fn open(dir: &Path, node: &mut Node, shared: &Arc<Shared>) -> Result<
     let mut folder = RealDisk::open(&dir).and_then(open).map_err(|cause| refusal(&dir, cause))?;
     folder.disk_mut().accept().map_err(|cause| refusal(&dir, cause))?;
     let storage = restored_storage(dir, node);
-    // An eighth more is for the changes during a sprint.
-    let buffers = (node.snapshot_len_max() / 8 * 9).div_ceil(BUFFER_LEN).max(IN_FLIGHT_MAX);
+    let buffers = buffers(node.params());
     let status = Arc::new(StorageStatus {
         storage: Mutex::new(storage),
         is_current: AtomicBool::new(false),
         is_hanging: AtomicBool::new(false),
         hangs: AtomicU64::new(0),
         is_closed: AtomicBool::new(false),
-        memory_bytes: buffers * BUFFER_LEN,
+        memory_bytes: memory_bytes(node.params()),
     });
     // One job for each buffer, and one check.
     let (jobs, their_jobs) = from_loop(buffers + 1);
@@ -126,7 +138,7 @@ struct Job {
     /// The number of failed snapshots when the job was made. Results for an earlier number are outdated.
     attempt: u64,
     /// A part of a snapshot with its buffer, or `None` for a check of the folder.
-    part: Option<(SnapshotPart, Box<[u8]>)>,
+    part: Option<(SnapshotPart, Vec<u8>)>,
 }
 
 /// A completed job, with the error code of the system if it has failed.

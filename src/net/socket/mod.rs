@@ -90,7 +90,7 @@ impl BoundSocket {
         ask_for_buffer(options.recv_buffer, |bytes| socket.set_recv_buffer_size(bytes));
         ask_for_buffer(options.send_buffer, |bytes| socket.set_send_buffer_size(bytes));
         socket.set_nonblocking(true).map_err(os("making the socket non-blocking"))?;
-        system::prepare(&socket, family, options.mmsg).map_err(os("setting the options of the socket"))?;
+        system::prepare(&socket, family, options.mmsg);
         prepare(&socket)?;
         ending::bind_after(bind, || socket.bind(&bind.into()).map_err(|error| bind_error(bind, error)))?;
         let asked = "asking for the sizes of the buffers";

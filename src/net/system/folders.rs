@@ -1,5 +1,5 @@
 //! Locks and syncs folders, and creates files that only their owner can read.
-#![cfg_attr(unix, allow(unsafe_code))] // for the mask of signals
+#![cfg_attr(unix, allow(unsafe_code))] // for the mask of signals, the groups of the process, and the flags of mounts
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
@@ -158,6 +158,30 @@ pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options.write(true).create_new(true).open(path)
+}
+
+/// Whether this process is a member of a group.
+#[cfg(all(unix, feature = "seal"))]
+pub(crate) fn is_in_group(group: u32) -> bool {
+    // SAFETY: with the length 0, the call writes nothing, and returns the number of groups.
+    let len = unsafe { libc::getgroups(0, core::ptr::null_mut()) };
+    let mut groups = vec![0; usize::try_from(len).unwrap_or(0)];
+    // SAFETY: the list has room for `len` groups, and a negative length is refused. `getegid` takes no argument.
+    let (filled, effective) = unsafe { (libc::getgroups(len, groups.as_mut_ptr()), libc::getegid()) };
+    groups.truncate(usize::try_from(filled).unwrap_or(0));
+    group == effective || groups.contains(&group)
+}
+
+/// Whether a file was opened through a read-only mount.
+#[cfg(all(unix, feature = "seal"))]
+pub(crate) fn is_read_only(file: &File) -> bool {
+    use std::os::fd::AsRawFd;
+
+    // SAFETY: a plain C struct of integers, for which all zero bytes are a valid value.
+    let mut found: libc::statvfs = unsafe { core::mem::zeroed() };
+    // SAFETY: the file is open, and the pointer is to `found`, which lives until the call returns.
+    let done = unsafe { libc::fstatvfs(file.as_raw_fd(), &raw mut found) };
+    done == 0 && found.f_flag & libc::ST_RDONLY != 0
 }
 
 /// Makes writes of this thread beyond the process's limit on file sizes fail. Otherwise a signal ends the process.

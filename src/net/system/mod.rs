@@ -28,13 +28,13 @@ use std::io;
 pub(crate) use linux::sandbox;
 #[cfg(target_os = "linux")]
 pub(crate) use linux::{
-    ErrorQueue, Messages, deliver_by, forbid_fragments, knows_segments, lock_memory, pin, prepare, processor_time,
-    refuses_segments, set_realtime_priority, set_traffic_class, share_port, since_boot,
+    ErrorQueue, Messages, created_at, deliver_by, forbid_fragments, knows_segments, lock_memory, pin, prepare,
+    processor_time, refuses_segments, set_realtime_priority, set_traffic_class, share_port, since_boot,
 };
 #[cfg(not(target_os = "linux"))]
 pub(crate) use other::{
-    ErrorQueue, Messages, deliver_by, forbid_fragments, knows_segments, lock_memory, pin, prepare, processor_time,
-    refuses_segments, set_realtime_priority, set_traffic_class, share_port, since_boot,
+    ErrorQueue, Messages, created_at, deliver_by, forbid_fragments, knows_segments, lock_memory, pin, prepare,
+    processor_time, refuses_segments, set_realtime_priority, set_traffic_class, share_port, since_boot,
 };
 
 /// How datagrams are handed to the operating system.

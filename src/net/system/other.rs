@@ -64,8 +64,11 @@ impl ErrorQueue {
 }
 
 /// Sets no options: the event loop needs none here.
-pub(crate) const fn prepare(_socket: &Socket, _family: Family, _joins: bool) -> io::Result<()> {
-    Ok(())
+pub(crate) const fn prepare(_socket: &Socket, _family: Family, _joins: bool) {}
+
+/// Returns the time since 1970 at which a file was created, or `None` if the file system does not tell it.
+pub(crate) fn created_at(path: &std::path::Path) -> io::Result<Option<core::time::Duration>> {
+    Ok(path.metadata()?.created().ok().and_then(|at| at.duration_since(std::time::UNIX_EPOCH).ok()))
 }
 
 /// Sets the traffic class of all further datagrams. These systems have no option for the datagrams of an IPv6 socket to

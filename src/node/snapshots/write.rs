@@ -181,8 +181,7 @@ impl Node {
 
     /// Returns an upper bound on the length of a snapshot during which nothing changes.
     #[cfg(feature = "net")]
-    pub(crate) fn snapshot_len_max(&self) -> usize {
-        let limits = &self.cx.params.limits;
+    pub(crate) fn snapshot_len_max(limits: &crate::config::Limits) -> usize {
         let members = 2 * (limits.members + limits.book) as usize;
         snapshot_len(Store::entry_slots(limits), Store::bytes_max(limits), Store::log_slots(limits), members)
             + stored::len_max(limits)

@@ -4,8 +4,11 @@
 
 use core::mem;
 use core::time::Duration;
+use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
 use libc::{c_int, c_long, c_uint, c_void};
 
@@ -294,6 +297,39 @@ fn read_clock(clock: libc::clockid_t) -> Duration {
     let done = unsafe { libc::clock_gettime(clock, &raw mut time) };
     assert_eq!(done, 0, "every Linux since 2.6.39 has these clocks: {}", io::Error::last_os_error());
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+/// Returns the time since 1970 at which a file was created, or `None` if the kernel or the file system does not tell it.
+///
+/// This is the bare system call. The standard library has that time only with glibc, and all builds must agree on it.
+pub(crate) fn created_at(path: &Path) -> io::Result<Option<Duration>> {
+    const STATX_BTIME: u32 = 0x800;
+    /// `struct statx`, which is the same on all processors.
+    #[derive(Default)]
+    #[repr(C)]
+    struct Statx {
+        mask: u32,
+        before: [u32; 19],
+        created_secs: i64,
+        created_nanos: u32,
+        reserved: u32,
+        after: [u64; 20],
+    }
+    const { assert!(size_of::<Statx>() == 256 && mem::offset_of!(Statx, created_secs) == 80) };
+
+    let path = CString::new(path.as_os_str().as_bytes())?;
+    let mut found = Statx::default();
+    let (folder, flags): (c_long, c_long) = (libc::AT_FDCWD.into(), 0);
+    // SAFETY: the path ends with a zero, and `found` has the size that the kernel writes. Both outlive the call.
+    let done =
+        unsafe { libc::syscall(libc::SYS_statx, folder, path.as_ptr(), flags, STATX_BTIME as c_long, &raw mut found) };
+    if done != 0 {
+        // Old kernels and sandboxes lack the call.
+        let error = io::Error::last_os_error();
+        return if matches!(error.raw_os_error(), Some(libc::ENOSYS | libc::EPERM)) { Ok(None) } else { Err(error) };
+    }
+    let secs = u64::try_from(found.created_secs).ok().filter(|_| found.mask & STATX_BTIME != 0);
+    Ok(secs.map(|secs| Duration::new(secs, found.created_nanos)))
 }
 
 /// Sets an option whose value is a C `int`.

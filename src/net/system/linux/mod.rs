@@ -20,10 +20,12 @@ use crate::net::system::counters::IoCounters;
 
 #[cfg(test)]
 pub(crate) use calls::sandbox;
-pub(crate) use calls::{Messages, deliver_by, lock_memory, pin, processor_time, set_realtime_priority, since_boot};
+pub(crate) use calls::{
+    Messages, created_at, deliver_by, lock_memory, pin, processor_time, set_realtime_priority, since_boot,
+};
 
-/// Sets the options that the event loop relies on, before the socket is bound. `joins` says whether the kernel may join
-/// datagrams.
+/// Sets the options that the event loop profits from, before the socket is bound. `joins` says whether the kernel may join
+/// datagrams. A node works without any of them, and sandboxes and emulators refuse some, so no refusal is an error.
 ///
 /// - `SO_RXQ_OVFL`: each received datagram reports how many the kernel dropped before it.
 /// - `UDP_GRO`: the kernel joins successive datagrams of one sender to one message. Kernels before 5.0 do not know this
@@ -31,17 +33,17 @@ pub(crate) use calls::{Messages, deliver_by, lock_memory, pin, processor_time, s
 /// - `IP_RECVERR`: the kernel puts ICMP errors about sent datagrams on the error queue, with the destination of the
 ///   datagram. An IPv6 socket gets the option for both families, since errors about its datagrams to IPv4 addresses
 ///   come by the ICMP of IPv4.
-pub(crate) fn prepare(socket: &Socket, family: Family, joins: bool) -> io::Result<()> {
-    let socket = socket.as_fd();
-    calls::set_option(socket, libc::SOL_SOCKET, control::SO_RXQ_OVFL, 1)?;
-    if joins {
-        let _is_known = calls::set_option(socket, libc::SOL_UDP, libc::UDP_GRO, 1);
+pub(crate) fn prepare(socket: &Socket, family: Family, joins: bool) {
+    let options = [
+        (libc::SOL_SOCKET, control::SO_RXQ_OVFL, true),
+        (libc::SOL_UDP, libc::UDP_GRO, joins),
+        (libc::SOL_IP, libc::IP_RECVERR, true),
+        (libc::SOL_IPV6, libc::IPV6_RECVERR, family == Family::V6),
+    ];
+    for (level, option, _) in options.into_iter().filter(|(.., is_wanted)| *is_wanted) {
+        let _is_known = calls::set_option(socket.as_fd(), level, option, 1);
     }
-    calls::set_option(socket, libc::SOL_IP, libc::IP_RECVERR, 1)?;
-    if family == Family::V6 {
-        calls::set_option(socket, libc::SOL_IPV6, libc::IPV6_RECVERR, 1)?;
-    }
-    discover_mtu(socket, family, false)
+    let _is_known = discover_mtu(socket.as_fd(), family, false);
 }
 
 /// Sets the traffic class of all further datagrams. An IPv6 socket gets the option for both families, since its
@@ -82,13 +84,20 @@ pub(crate) fn forbid_fragments(socket: &UdpSocket, family: Family, forbid: bool)
 /// (`WANT`). They are as long as the path takes according to ICMP, but at least 1,280 bytes.
 ///
 /// A padded ping must not be fragmented (`PROBE`), since it finds out which length arrives in one piece.
+///
+/// A system may know `PROBE`, but not `OMIT`. `DONT` then permits fragments again.
 fn discover_mtu(socket: BorrowedFd<'_>, family: Family, forbid_fragments: bool) -> io::Result<()> {
     let (v4, v6) = if forbid_fragments {
         (libc::IP_PMTUDISC_PROBE, libc::IPV6_PMTUDISC_PROBE)
     } else {
         (libc::IP_PMTUDISC_OMIT, libc::IPV6_PMTUDISC_WANT)
     };
-    calls::set_option(socket, libc::SOL_IP, libc::IP_MTU_DISCOVER, v4)?;
+    match calls::set_option(socket, libc::SOL_IP, libc::IP_MTU_DISCOVER, v4) {
+        Err(_) if !forbid_fragments => {
+            calls::set_option(socket, libc::SOL_IP, libc::IP_MTU_DISCOVER, libc::IP_PMTUDISC_DONT)?;
+        }
+        set => set?,
+    }
     if family == Family::V6 {
         calls::set_option(socket, libc::SOL_IPV6, libc::IPV6_MTU_DISCOVER, v6)?;
     }

@@ -7,9 +7,9 @@ use std::sync::{Mutex, PoisonError};
 use crate::config::Settings;
 use crate::terminal::failure::{Code, Failure};
 use crate::terminal::input::{Input, is_pipe};
-use crate::terminal::{shell, text};
+use crate::terminal::text;
 pub use bruit::internals::key_text::{parse, write};
-use bruit::internals::net::key_file::exposing_mode;
+use bruit::internals::net::key_file::exposure;
 use bruit::seal::{Keyring, Sealing};
 use zeroize::Zeroizing;
 
@@ -58,11 +58,11 @@ pub fn read_text(path: &Path) -> Result<Zeroizing<String>, Failure> {
     // Read first: a device or a file of another kind must not get the advice to change its mode.
     let text = text_of(&file, &name.to_string())?;
     let invalid = |what: String| Failure::new(Code::Invalid, what);
-    let about = file.metadata().map_err(|error| invalid(format!("cannot read the key file {name}: {error}")))?;
-    if let Some(mode) = exposing_mode(&about).filter(|_| !text.is_empty() || about.is_file()) {
-        let file = shell::word(&name.to_string());
-        return Err(invalid(format!("others may read the key file {name}, which has the mode {mode:04o}"))
-            .advise(format_args!("run `chmod 600 {file}`, and replace the key if others may have read it")));
+    let unreadable = |error| invalid(format!("cannot read the key file {name}: {error}"));
+    let is_file = file.metadata().map_err(unreadable)?.is_file();
+    if let Some(found) = exposure(path, &file).map_err(unreadable)?.filter(|_| is_file || !text.is_empty()) {
+        let cause = format!("others may read the key file {name}, which has the mode {:04o}", found.mode);
+        return Err(invalid(cause).advise(found.remedy));
     }
     Ok(text)
 }

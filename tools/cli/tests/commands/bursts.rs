@@ -89,7 +89,10 @@ fn bursts_that_gossip_has_shuffled_arrive_in_order() {
     let mut subscriber = subscriber_of_frames(&b);
     // Gossip rounds do not send normal rumors in their order, so thousands wait behind a gap.
     let input = format!("{:064}\n", 0).repeat(BURST as usize);
-    assert_eq!(run(command(&["publish", "t", "--lines", "--class", "normal", "--control", &a.control]), &input).code, 0);
+    assert_eq!(
+        run(command(&["publish", "t", "--lines", "--class", "normal", "--control", &a.control]), &input).code,
+        0
+    );
     let mut bytes = Vec::new();
     for n in 1..=BURST {
         let read = frame(&mut subscriber, &mut bytes);

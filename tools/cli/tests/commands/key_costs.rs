@@ -68,3 +68,60 @@ fn writes_that_arrive_together_are_answered_in_order() {
         assert_eq!(client.line()[field], expected, "{request}");
     }
 }
+
+#[test]
+fn all_writes_that_arrive_together_share_a_sync() {
+    const WRITES: u64 = 200;
+    let dir = scratch("key-syncs");
+    let a = Agent::start_with(&dir, "a", &[], &["--data-dir", dir.join("data").to_str().expect("a plain path")]);
+    let syncs = || a.ask(&["info", "--json"]).json()["storage"]["snapshots"].as_u64().expect("a number");
+    let mut client = Client::new(&a);
+    let cases = [
+        r#"{"cmd":"set","key":"k#","value":"v","timeout_ms":60000}"#,
+        r#"{"cmd":"unset","key":"k#","timeout_ms":60000}"#,
+        r#"{"cmd":"set","key":"k#","value":"v","mine":true,"durable":true,"timeout_ms":60000}"#,
+        r#"{"cmd":"unset","key":"k#","mine":true,"timeout_ms":60000}"#,
+    ];
+    for request in cases {
+        let before = syncs();
+        client.send(&(0..WRITES).map(|n| request.replace('#', &n.to_string())).collect::<Vec<_>>().join("\n"));
+        (0..WRITES).for_each(|_| assert_eq!(client.line()["error"], Value::Null, "{request}"));
+        let taken = syncs() - before;
+        assert!((1..WRITES / 2).contains(&taken), "{taken} syncs for {WRITES} times {request}");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_start_from_the_folder_takes_no_more_memory() {
+    let dir = scratch("key-memory");
+    let config = file_in(&dir, "limits.toml", "[limits]\nstate_keys = 100000\nstate_bytes = 10000000");
+    let folder = dir.join("data");
+    let options = ["--config", &config, "--data-dir", folder.to_str().expect("a plain path")];
+    let resident = |agent: &Agent| {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", agent.pid())).expect("it runs");
+        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("Linux has it");
+        line.trim_end_matches("kB").trim().parse::<u64>().expect("a number")
+    };
+    let a = Agent::start_with(&dir, "a", &[], &options);
+    let lines: String = (0..8_000).map(|n| format!("{}\n", json!({ "key": format!("k{n}"), "value": "v" }))).collect();
+    assert_eq!(bruit(&["import", "--control", &a.control], &lines).code, 0);
+    let before = resident(&a);
+    drop(a);
+    let a = Agent::start_with(&dir, "a", &[], &options);
+    assert_eq!(a.ask(&["set", "k0", "w", "--timeout", "60s"]).code, 0);
+    let after = resident(&a);
+    assert!(after < before * 5 / 4, "{before} kB, and {after} kB after the restart");
+}
+
+#[test]
+fn config_check_and_info_show_the_same_memory() {
+    let dir = scratch("same-memory");
+    let config = file_in(&dir, "limits.toml", "[limits]\nstate_keys = 16384\nstate_bytes = 2097152");
+    let folder = dir.join("data");
+    let options = ["--config", &config, "--data-dir", folder.to_str().expect("a plain path")];
+    let bytes = |doc: Value| doc["memory_bytes"].as_f64().expect("a number");
+    let checked = bytes(bruit(&[&["config", "check", "--json"], &options[..]].concat(), "").json());
+    let shown = bytes(Agent::start_with(&dir, "a", &[], &options).ask(&["info", "--json"]).json());
+    assert!((shown / checked - 1.0).abs() < 0.02, "{checked} and {shown} bytes");
+}

@@ -36,6 +36,8 @@ mod manual;
 mod page;
 mod permission;
 mod plan;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod platforms;
 mod power_cuts;
 mod programs;
 mod questions;

@@ -180,7 +180,7 @@ fn commas_separate_seeds_but_not_tags() {
 #[test]
 fn the_check_predicts_the_memory_of_the_agent() {
     let agent = support::Agent::start(&scratch("predicted"), "a", &[]);
-    let predicted = bruit(&["config", "check", "--json", "--profile", "local"], "").json();
+    let predicted = bruit(&["config", "check", "--json", "--profile", "local", "--in-memory"], "").json();
     let [predicted, used] = [predicted, agent.ask(&["info", "--json"]).json()].map(|it| it["memory_bytes"].as_u64());
     assert!(
         predicted.zip(used).is_some_and(|(predicted, used)| predicted.abs_diff(used) < used / 100),

@@ -7,6 +7,7 @@ pub mod attach;
 mod default_folder;
 pub mod default_key;
 mod first_lookup;
+mod former_folder;
 mod key_watch;
 mod leaving;
 mod listening;

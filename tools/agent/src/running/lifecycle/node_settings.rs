@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use bruit::internals::net::reaches;
+use bruit::internals::net::{data_dir, reaches};
 use bruit::net::{DefaultKeyError, Loop, Options, StartError};
 use bruit::seal::{Key, Sealing};
 use bruit::{BootId, Identity, Instant, Node, Params};
@@ -70,19 +70,20 @@ fn params_with(settings: &Settings, sealing: Option<Sealing>) -> Result<Params, 
     }
 }
 
-/// Returns the memory that `bruit info` would show for these settings, without that for a data folder. It is taken from
-/// event loops on loopback that never run. Without such a socket, it is that of the node alone.
+/// Returns the memory that `bruit info` would show for these settings. It is taken from event loops on loopback that
+/// never run. Without such a socket, it is that of the node and its data folder alone.
 ///
 /// # Errors
 /// As [`params`], and if the system refuses that memory.
 pub fn memory_bytes(settings: &Settings) -> Result<usize, Failure> {
     let (params, tags, bind) = (trial_params(settings)?, tags(settings), ([127, 0, 0, 1], 0).into());
+    let of_folder = settings.data_dir().map_or(0, |_| data_dir::memory_bytes(&params));
     let (of_node, identity) = (Node::memory_bytes(&params), identity(settings, &tags, bind, BootId::from_u64(1))?);
     let loops = Loop::divided(settings.loops, params, &identity, &[], &Options { bind, ..settings.net.clone() });
     if let Err(StartError::Config(error)) = &loops {
         return Err(crate::config::invalid(error));
     }
-    Ok(loops.map_or(of_node, |(_loops, handle)| handle.info().memory_bytes))
+    Ok(of_folder + loops.map_or(of_node, |(_loops, handle)| handle.info().memory_bytes))
 }
 
 /// Returns the tags as pairs of key and value.

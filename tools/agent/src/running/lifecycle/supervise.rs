@@ -13,6 +13,7 @@ use super::agent::Agent;
 use super::args::Args;
 use super::default_folder::DefaultFolders;
 use super::first_lookup::{self, join_patience};
+use super::former_folder::{self, FormerFolder};
 use super::key_watch::KeyWatch;
 use super::listening::{Listening, control_paths};
 use super::reload;
@@ -68,6 +69,7 @@ pub(super) fn run_with(
         }
     }
     let folders = DefaultFolders::prepare(&resolved)?;
+    let former = if folders.is_some() { FormerFolder::find(&resolved)? } else { None };
     let http = settings.http.map(|addr| http::listen(addr.0)).transpose()?;
     let gate = Gate::new(settings, resolver.clone(), log.recent(), main.clone());
     let mut listening = Listening::new(sockets, http.as_ref(), gate);
@@ -81,6 +83,10 @@ pub(super) fn run_with(
         return Ok(());
     };
     let mut agent = Agent::start(args, &resolved, (&found, resolver), (listening, children), log, (main, inbox))?;
+    if let (Some(_), Some(dir)) = (&folders, resolved.settings.data_dir()) {
+        // Ignore an error: the node reports a disk that fails.
+        let _ = former_folder::note_name(&resolved, dir);
+    }
     agent.default_folders = folders;
     if let Some(line) = made_key {
         agent.log.event(Level::Warn, bruit::Notice::KeyMade.name(), vec![("message", line.as_str().into())], &line);
@@ -89,7 +95,7 @@ pub(super) fn run_with(
         agent.log.say(Level::Warn, warning);
     }
     let log = agent.log.clone();
-    let result = agent.supervise();
+    let result = agent.supervise(former);
     log.flush(Duration::from_millis(500));
     result
 }
@@ -99,11 +105,17 @@ const STORED_WITHIN: Duration = Duration::from_secs(10);
 
 impl Agent {
     /// Handles messages until the agent ends.
-    fn supervise(mut self) -> Result<(), Failure> {
+    fn supervise(mut self, mut former: Option<FormerFolder>) -> Result<(), Failure> {
         let mut give_up = self.settings.join_once.then(|| Instant::now() + join_patience(&self.settings));
         let mut keys = KeyWatch::new(&self);
         let result = loop {
-            let message = match give_up.into_iter().chain(keys.due()).min() {
+            let handle = &self.shared.cx.handle;
+            former = match former.map_or(Ok(None), |former| former.look(handle)) {
+                Ok(former) => former,
+                Err(no) => break Err(no),
+            };
+            let look = former.as_ref().and_then(|_| FormerFolder::due(handle));
+            let message = match give_up.into_iter().chain(keys.due()).chain(look).min() {
                 None => self.inbox.recv().map_err(|_| RecvTimeoutError::Disconnected),
                 Some(at) => self.inbox.recv_timeout(at.saturating_duration_since(Instant::now())),
             };
