@@ -21,7 +21,7 @@ pub struct Histogram {
     cleared: u64,
     /// Their numbers in each range, and their sum.
     #[cfg(feature = "net")]
-    pub(super) cleared_ranges: ([u64; 21], u64),
+    pub(super) cleared_ranges: ([u64; 72], u64),
 }
 
 /// Prints the [`Summary`] instead of the hundreds of counts behind it.
@@ -85,7 +85,7 @@ impl Histogram {
             counts: Hdr::new_with_bounds(1, MAX_MICROS, DIGITS).expect("constant bounds are valid"),
             cleared: 0,
             #[cfg(feature = "net")]
-            cleared_ranges: Default::default(),
+            cleared_ranges: ([0; _], 0),
         }
     }
 
@@ -186,6 +186,6 @@ mod tests {
         assert_eq!((histogram.summary().p50, histogram.summary().p999), (50, 50));
         assert_eq!(histogram.summary().count, 4 * u64::from(u32::MAX));
         #[cfg(feature = "net")]
-        assert_eq!(histogram.ranges().0[2], 4 * u64::from(u32::MAX));
+        assert_eq!(histogram.ranges().0.iter().sum::<u64>(), 4 * u64::from(u32::MAX));
     }
 }

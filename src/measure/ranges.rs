@@ -1,12 +1,23 @@
-//! The counts of a [`Histogram`] in a few fixed ranges, as Prometheus and OpenMetrics want them.
+//! The counts of a [`Histogram`] in fixed ranges, which can be added and subtracted.
 
 use super::histograms::Histogram;
 
-/// The upper bounds of the ranges in which [`Histogram::ranges`] counts, in microseconds.
-pub(crate) const BOUNDS: [u64; 20] = [
-    10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000, 500_000, 1_000_000,
-    2_000_000, 5_000_000, 10_000_000, 20_000_000,
-];
+/// The upper bounds of the ranges in which [`Histogram::ranges`] counts, in microseconds: up to 20 s, with ten for each
+/// power of ten.
+pub(crate) const BOUNDS: [u64; 71] = {
+    const STEPS: [u64; 10] = [10, 12, 15, 20, 25, 30, 40, 50, 60, 80];
+    const SHORTEST: [u64; 7] = [1, 2, 3, 4, 5, 6, 8];
+    let (mut bounds, mut at) = ([0; 71], 0);
+    while at < bounds.len() {
+        bounds[at] = match at.checked_sub(SHORTEST.len()) {
+            None => SHORTEST[at],
+            Some(nth) => STEPS[nth % STEPS.len()] * 10_u64.pow((nth / STEPS.len()) as u32),
+        };
+        at += 1;
+    }
+    assert!(bounds[bounds.len() - 1] == 20_000_000);
+    bounds
+};
 
 /// The number of durations in each range. Each of the [`BOUNDS`] ends a range, and the last entry counts all longer
 /// durations.
@@ -38,7 +49,8 @@ mod tests {
             histogram.record(Span::micros(micros));
         }
         let (ranges, sum) = histogram.ranges();
-        assert_eq!((ranges[0], ranges[1], ranges[8], ranges[BOUNDS.len()]), (2, 2, 1, 1));
+        let used = BOUNDS.into_iter().zip(ranges).filter(|(_, count)| *count > 0);
+        assert!(used.eq([(1, 1), (10, 1), (12, 1), (20, 1), (5_000, 1)]) && ranges[BOUNDS.len()] == 1);
         assert_eq!(ranges.iter().sum::<u64>(), histogram.summary().count);
         assert!(sum.abs_diff(30_005_042) < 300_000, "{sum}");
     }

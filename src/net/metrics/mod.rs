@@ -246,7 +246,8 @@ impl Scrape<'_> {
 
     fn histograms(&self, out: &mut Out<'_>) -> fmt::Result {
         let class = |ranges: &Ranges| ranges.name.strip_prefix("rumor_age_");
-        let help = "The age of rumors when they arrived, by class. It needs no synchronized clocks.";
+        let help =
+            "The estimated age of rumors when they arrived, by class. It lacks the time in queues of the network.";
         let mut family = out.family("bruit_rumor_age", help, Some(&Unit::Seconds), MetricType::Histogram)?;
         for ranges in &self.ranges {
             if let Some(class) = class(ranges) {
@@ -261,7 +262,7 @@ impl Scrape<'_> {
                 "round" => "The time that the event loop needed for a round.",
                 "encode" => "The time to write a datagram.",
                 "wake_lateness" => "The delay with which the operating system woke the event loop.",
-                "change_age" => "The age of changes of keys when they arrived. It needs no synchronized clocks.",
+                "change_age" => "The estimated age of changes of keys when they arrived.",
                 _ => "A duration that the node measures.",
             };
             let name = format!("bruit_{}", ranges.name);
@@ -272,7 +273,12 @@ impl Scrape<'_> {
 }
 
 fn histogram(encoder: &mut MetricEncoder<'_>, ranges: &Ranges) -> fmt::Result {
-    let bounded = ranges.counts.iter().map(|(bound, count)| (bound.as_secs_f64(), *count));
+    // Each bucket is a time series, so only the bounds 1, 2 and 5 times a power of ten remain, from 10 µs on.
+    let is_kept =
+        |micros: u128| micros >= 10 && [1, 2, 5].map(|first| first * 10_u128.pow(micros.ilog10())).contains(&micros);
+    let merged = ranges.counts.split_inclusive(|(bound, _)| is_kept(bound.as_micros()));
+    let bounded =
+        merged.filter_map(|run| Some((run.last()?.0.as_secs_f64(), run.iter().map(|(_, count)| count).sum())));
     let buckets: Vec<(f64, u64)> = bounded.chain([(f64::INFINITY, ranges.longer)]).collect();
     let count = buckets.iter().map(|(_, count)| *count).sum();
     encoder.encode_histogram::<NoLabelSet>(ranges.sum.as_secs_f64(), count, &buckets, None)

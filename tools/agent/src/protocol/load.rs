@@ -6,8 +6,10 @@
 //!
 //! ```text
 //!  command                       its agent                              each other agent
-//!  ready?     -- prepare -->     -- question -->                        subscribes to the topic, counts
+//!  ready?     -- prepare -->     -- question -->                        compares its clock, subscribes, counts
+//!  further publishers  -->       -- question -->                        publishes its share
 //!  publishes  -- count   -->     <-- still running? --                  asks only after 10 s without a rumor
+//!  progress?  -- progress -->    -- question -->                        answers at once
 //!  reports?   -- report  -->     -- question -->                        answers when all have come, and forgets all
 //! ```
 
@@ -16,7 +18,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::hex::{from_hex, to_hex};
-use super::measuring::{Ages, Figures, counters};
+use super::measuring::{Ages, Figures, Published, counters};
 use crate::config::RumorClass;
 use crate::terminal::failure::{Code, Failure};
 use crate::terminal::output;
@@ -34,8 +36,12 @@ pub const STAMP: usize = 2 * size_of::<u32>();
 pub enum Phase {
     /// Begin to count rumors, and reply that the agent takes part.
     Prepare,
+    /// Begin to publish [`Run::share`]. Only the agents in [`Step::to`] are asked.
+    Publish,
     /// Go on counting. No reply is expected.
     Count,
+    /// Reply with the number of deliveries so far, and with the ages since the last such reply.
+    Progress,
     /// Reply with the figures when all rumors have arrived, or after the time limit for missing ones.
     Report,
 }
@@ -55,11 +61,21 @@ pub struct Run {
     /// The number of published rumors, once it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<u64>,
-    /// How long the agents wait for missing rumors before they report.
+    /// How many of these the leader has published.
+    #[serde(default)]
+    pub by_leader: u64,
+    /// How long the agents wait for missing rumors before they report. In [`Phase::Progress`], how long they may take to
+    /// reply.
     pub patience_ms: u64,
-    /// Whether the agents also report the ages from the publication, without its delay.
+    /// Whether the agents also report the ages that their nodes have estimated.
     #[serde(default)]
     pub with_transit: bool,
+    /// Whether other agents publish too. The leader then counts like the others.
+    #[serde(default)]
+    pub has_several: bool,
+    /// The rumors that each agent shall publish in [`Phase::Publish`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<Publishing>,
 }
 
 /// A request to lead a run: to begin or renew it, and to ask all agents unless its phase is [`Phase::Count`]. The agent
@@ -72,6 +88,9 @@ pub struct Step {
     /// Whether to end the run instead.
     #[serde(default)]
     pub end: bool,
+    /// The names of the agents that shall publish, in [`Phase::Publish`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub to: Vec<String>,
 }
 
 /// The outcome of a [`Step`] at one member.
@@ -116,6 +135,9 @@ pub struct Reply {
     /// The report. Missing in a reply to [`Phase::Prepare`], and if the agent cannot take part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tally: Option<Tally>,
+    /// The progress of the agent's own share, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub published: Option<Published>,
 }
 
 /// All that one node has counted during a load test, or several nodes together.
@@ -125,8 +147,11 @@ pub struct Tally {
     pub figures: Figures,
     /// The ages of the rumors that have arrived, from their scheduled time.
     pub ages: Ages,
-    /// The same from their publication. Empty unless [`Run::with_transit`] asks for them.
+    /// The ages that the node has estimated. Empty unless [`Run::with_transit`] asks for them.
     pub transit: Ages,
+    /// By how much the agent may be wrong about the leader's clock.
+    #[serde(default)]
+    pub clock_error_us: u64,
 }
 
 impl Tally {
@@ -135,29 +160,36 @@ impl Tally {
         self.figures = counters::sum(self.figures, other.figures);
         self.ages.merge(&other.ages);
         self.transit.merge(&other.transit);
+        self.clock_error_us = self.clock_error_us.max(other.clock_error_us);
     }
 }
 
-/// The first bytes of each payload in a load test: the number that identifies the test, and how late the rumor was
-/// published.
+/// The first bytes of each payload in a load test: the number that identifies the test, and the time from which the
+/// rumor's age counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     /// The random number that identifies the load test.
     pub run: u32,
-    /// Microseconds from the scheduled time of the rumor to its publication.
-    pub delay_us: u32,
+    /// The low bits of the rumor's scheduled time, in microseconds on the leader's clock.
+    pub due_us: u32,
 }
 
 impl Stamp {
+    /// Returns the age of the rumor at a time on the leader's clock. An error of the clocks makes no age negative.
+    pub fn age(self, now_us: i64) -> Duration {
+        let age = (now_us as u32).wrapping_sub(self.due_us).cast_signed();
+        Duration::from_micros(u64::try_from(age).unwrap_or(0))
+    }
+
     /// Returns the bytes of the stamp.
     pub fn encode(self) -> [u8; STAMP] {
-        (u64::from(self.run) << u32::BITS | u64::from(self.delay_us)).to_be_bytes()
+        (u64::from(self.run) << u32::BITS | u64::from(self.due_us)).to_be_bytes()
     }
 
     /// Reads the stamp of a payload. Returns `None` if the payload is too short.
     pub fn decode(payload: &[u8]) -> Option<Self> {
         let both = u64::from_be_bytes(*payload.first_chunk()?);
-        Some(Self { run: (both >> u32::BITS) as u32, delay_us: both as u32 })
+        Some(Self { run: (both >> u32::BITS) as u32, due_us: both as u32 })
     }
 }
 
@@ -176,6 +208,9 @@ pub struct Publishing {
     /// The class of the rumors, which sets their priority.
     #[serde(default)]
     pub class: RumorClass,
+    /// Publish for so many milliseconds as fast as the node takes the rumors, and ignore `rumors` and `rate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flat_out_ms: Option<u64>,
 }
 
 #[cfg(test)]
@@ -187,15 +222,22 @@ mod tests {
         let mut tally =
             Tally { figures: Figures { delivered: 1, cpu_us: 7, ..Figures::default() }, ..Tally::default() };
         tally.ages.record(Duration::from_micros(5));
-        let heard = Heard::new("a", Some(&Reply { run: 9, cannot: None, tally: Some(tally.clone()) }));
+        let heard = Heard::new("a", Some(&Reply { run: 9, tally: Some(tally.clone()), ..Reply::default() }));
         let read = heard.reply().and_then(|reply| reply.tally).expect("it was just written");
         assert_eq!((read.figures, read.ages.curve(), read.transit.count()), (tally.figures, tally.ages.curve(), 0));
         assert!(Heard::new("a", None).reply().is_none());
     }
 
     #[test]
+    fn ages_survive_the_wrap_of_the_stamp() {
+        let stamp = Stamp { run: 1, due_us: u32::MAX - 1 };
+        let ages = [-9, -2, 5, (7 << 32) + 5].map(|now_us| stamp.age(now_us).as_micros());
+        assert_eq!(ages, [0, 0, 7, 7]);
+    }
+
+    #[test]
     fn short_payloads_have_no_stamp() {
-        let stamp = Stamp { run: u32::MAX, delay_us: 5 };
+        let stamp = Stamp { run: u32::MAX, due_us: 5 };
         assert_eq!(Stamp::decode(&stamp.encode()), Some(stamp));
         assert_eq!(Stamp::decode(&stamp.encode()[1..]), None);
     }

@@ -61,7 +61,11 @@ pub enum Request {
     /// Describe the agent.
     Info {},
     /// Return the agent's counters and measurements.
-    Stat {},
+    Stat {
+        /// Count only about so many of the last milliseconds, up to a minute.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        last_ms: Option<u64>,
+    },
     /// Return the state of the agent and its cluster at a glance.
     Status {},
     /// Compare the settings of the members with the agent's, and test the network to them. The answer is an

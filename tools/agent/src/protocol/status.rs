@@ -44,6 +44,9 @@ pub struct Status {
     pub traffic: Traffic,
     /// The rumors and the changes of keys that arrive from other members, by kind.
     pub messages: Vec<Messages>,
+    /// How long the rounds of the event loop have taken in the last minute. Null if there were none.
+    #[serde(default)]
+    pub rounds: Option<Rounds>,
     /// The datagrams that were dropped or lost since the start, by reason. Reasons that did not occur are left out.
     pub drops: Vec<Drops>,
     /// The limits of the agent, for example on members and keys, and how much of each is used.
@@ -196,6 +199,27 @@ pub struct Traffic {
     pub received_bytes_s: f64,
     /// Datagrams dropped or lost.
     pub dropped_datagrams_s: f64,
+    /// Rumors published here.
+    #[serde(default)]
+    pub published_s: f64,
+    /// Keys written or removed here.
+    #[serde(default)]
+    pub written_s: f64,
+}
+
+/// The durations of the recent rounds of the event loop. Each is rounded up to the end of its range.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Rounds {
+    /// The time that the figures cover, in seconds.
+    pub over_s: f64,
+    /// The number of rounds that were measured.
+    pub count: u64,
+    /// The median.
+    pub p50_us: u64,
+    /// The 99th percentile.
+    pub p99_us: u64,
+    /// The longest.
+    pub max_us: u64,
 }
 
 /// The rumors of one class, or the changes of keys, that arrive from other members.
@@ -207,7 +231,8 @@ pub struct Messages {
     pub total: u64,
     /// How many messages have recently arrived per second.
     pub per_s: f64,
-    /// The median age of the recent messages when they arrived, in microseconds. Null if there was none.
+    /// The median of the estimated ages of the recent messages when they arrived, in microseconds, rounded up to the end
+    /// of its range. Null if there was none.
     pub age_p50_us: Option<u64>,
     /// The 99th percentile of the ages of the recent messages when they arrived, in microseconds.
     pub age_p99_us: Option<u64>,

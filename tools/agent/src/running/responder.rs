@@ -54,6 +54,7 @@ pub fn start(shared: &Shared) -> io::Result<Responder> {
     topics.answer(&shared.failures, |failures, query| failures.on_query(query))?;
     if !shared.cx.is_attached() {
         topics.answer(&shared.loads, load::on_query)?;
+        topics.answer(&shared.loads, |_, query| load::clock::on_query(query))?;
     }
     let (node, mut answered) = (shared.cx.clone(), topics.answered);
     let (mut announcements, (sender, reasons)) = (node.handle.follow(DEPARTURE_KEY), sync_channel(1));

@@ -35,8 +35,11 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// longer is too high in any case.
 const STEP_PATIENCE: Duration = Duration::from_secs(3);
 /// The arguments that do not go with `--agents`. The parser does not demand a required argument that would be in conflict.
-const NOT_IN_A_JOB: [&str; 9] =
-    ["unsealed", "control", "nodes", "publishers", "find_max", "flat_out", "spin", "loops", "encrypt"];
+const NOT_IN_A_JOB: [&str; 7] = ["unsealed", "control", "nodes", "find_max", "spin", "loops", "encrypt"];
+/// The default of `--every`.
+const EVERY: Duration = Duration::from_secs(1);
+/// The shortest value of `--every`. Publishers tell their progress ten times a second.
+const EVERY_MIN: Duration = Duration::from_millis(200);
 
 /// Publish rumors at a given rate, and measure their age when they are read
 ///
@@ -49,19 +52,23 @@ pub struct Args {
     /// The number of nodes, 2 to 64
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(2..=NODES_MAX))]
     nodes: u16,
-    /// The number of nodes that publish, in turns
+    /// The number of nodes that publish. With --cluster, they are its agent and the first others by name
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     publishers: u16,
     /// The control socket of a running agent, to be measured instead of nodes in this process; may be repeated. The
     /// first agent publishes, and the others count. An agent does not receive its own rumors, so a single agent only
     /// shows what it accepts and sends
-    #[arg(long, value_name = "PATH", conflicts_with_all = ["nodes", "publishers"])]
+    #[arg(long, value_name = "PATH", conflicts_with = "nodes")]
     control: Vec<PathBuf>,
     /// Measure all agents of the cluster to which one agent belongs, on any number of hosts. That agent publishes, and
     /// all others count what arrives and report at the end. Without --control, it is the one that BRUIT_CONTROL names,
     /// or else the only agent of this user
-    #[arg(long, conflicts_with_all = ["nodes", "publishers", "flat_out"])]
+    #[arg(long, conflicts_with = "nodes")]
     cluster: bool,
+    /// With --cluster, the time between two lines about the progress. Each line asks all agents [default: 1s; with
+    /// --agents, no lines]
+    #[arg(long, value_name = "TIME", requires = "cluster", conflicts_with = "find_max")]
+    every: Option<Time>,
     /// With --cluster, as one of this many tasks of a batch job: run an agent with the settings in BRUIT_JOIN, BRUIT_NAME
     /// and so on, and wait for the others. The task whose agent has the first name publishes and prints the report. Then
     /// all end, with exit code 0 only if every agent has reported
@@ -74,9 +81,9 @@ pub struct Args {
     /// Rumors per second, of all publishers together
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=RATE_MAX))]
     rate: u32,
-    /// Publish without a schedule: the next rumors follow as soon as most of the earlier ones have been read. This
-    /// finds the highest number of deliveries without a loss, per second and per core
-    #[arg(long, conflicts_with_all = ["rate", "control", "find_max"])]
+    /// Publish without a schedule: the next rumors follow as soon as most of the earlier ones have been read or, with
+    /// --cluster, as soon as the agent takes them. This finds the highest number of deliveries, per second and per core
+    #[arg(long, conflicts_with_all = ["rate", "find_max"])]
     flat_out: bool,
     /// The length of each payload in bytes, at least 8
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(STAMP as i64..))]
@@ -137,6 +144,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 
 impl Args {
     fn load(&self) -> Result<Load, Failure> {
+        let has_intervals = self.cluster && !self.find_max && self.agents.is_none();
         let load = Load {
             nodes: usize::from(self.nodes),
             publishers: usize::from(self.publishers),
@@ -149,6 +157,8 @@ impl Args {
             spin: *self.spin,
             loops: self.loops,
             encrypt: !self.unsealed,
+            every: self.every.map(|every| EVERY_MIN.max(*every)).or(has_intervals.then_some(EVERY)),
+            prints_intervals: !self.json,
         };
         self.check(&load).map(|()| load)
     }
@@ -167,7 +177,13 @@ impl Args {
                 "give a second --control, or add --cluster",
             );
         }
-        if self.publishers > self.nodes {
+        if !self.cluster && !self.control.is_empty() && (self.publishers > 1 || self.flat_out) {
+            return usage("of listed agents, only the first publishes, and at a rate".to_owned(), "add --cluster");
+        }
+        if self.cluster && u32::from(self.publishers) > self.rate {
+            return usage("each publisher needs at least one rumor a second".to_owned(), "raise --rate");
+        }
+        if !self.cluster && self.publishers > self.nodes {
             return usage(
                 format!("there cannot be {} publishers among {} nodes", self.publishers, self.nodes),
                 "raise --nodes",

@@ -17,7 +17,8 @@ const RUMOR: &str = r#","event":"rumor","#;
 ///
 /// Prints one line per rumor. With --json, each line is an object. The first one confirms the subscription, and all
 /// rumors that are published afterwards are printed or reported as lost. A rumor is lost if no member has it any more,
-/// or if the output is not read in time.
+/// or if the output is not read in time. The age of a rumor is an estimate, which lacks the time in queues of the
+/// network; `bruit load` measures the true one.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]

@@ -124,13 +124,31 @@ fn figures(status: &Status, paint: Paint) -> String {
         Cell::new(DIM, "traffic"),
         format!("sent {sent}/s, received {received}/s, dropped {dropped} datagrams/s").into(),
     ]);
+    if let Some(rounds) = status.rounds {
+        let [median, most, longest] = [rounds.p50_us, rounds.p99_us, rounds.max_us].map(bound);
+        let text = format!("median ≤ {median}, p99 ≤ {most}, longest ≤ {longest}, in {:.0} s", rounds.over_s);
+        table.row([Cell::new(DIM, "loop rounds"), text.into()]);
+    }
+    if traffic.published_s + traffic.written_s > 0.0 {
+        let text = format!("{} rumors/s, {} writes/s", rate(traffic.published_s), rate(traffic.written_s));
+        table.row([Cell::new(DIM, "published"), text.into()]);
+    }
     for messages in &status.messages {
         let Some((median, most)) = messages.age_p50_us.zip(messages.age_p99_us) else { continue };
-        let (rate, median, most) = (rate(messages.per_s), micros(median), micros(most));
-        let text = format!("{rate}/s; half arrive within {median}, 99 % within {most}");
+        let (rate, median, most) = (rate(messages.per_s), bound(median), bound(most));
+        let text = format!("{rate}/s arrive; estimated age: median ~{median}, p99 ~{most}");
         table.row([Cell::new(DIM, messages.kind.as_str()), text.into()]);
     }
     table.render(paint)
+}
+
+/// Returns the bound of a range of durations, without further digits.
+fn bound(us: u64) -> String {
+    match us {
+        ..1_000 => format!("{us} µs"),
+        1_000..1_000_000 => format!("{} ms", us as f64 / 1e3),
+        1_000_000.. => format!("{} s", us as f64 / 1e6),
+    }
 }
 
 fn rate(per_second: f64) -> String {

@@ -4,8 +4,8 @@
 //! omission). Each node keeps a tally of what arrives, and `report` turns the sum of the tallies into figures.
 //!
 //! Running agents keep their tallies themselves ([`cluster`]), and a [`job`] also starts those agents. Nodes in this
-//! process ([`here`]) have readers that share a clock and a counter with the publishers. So their ages are not estimated,
-//! and they can be measured flat out. [`find_max`] repeats either test to find the highest rate that holds.
+//! process ([`here`]) have readers that share a clock and a counter with the publishers. So their ages need no comparison
+//! of clocks. [`find_max`] repeats either test to find the highest rate that holds.
 
 mod cluster;
 pub mod find_max;
@@ -54,6 +54,10 @@ pub struct Load {
     pub loops: Loops,
     /// Whether the nodes in this process encrypt their datagrams.
     pub encrypt: bool,
+    /// The length of the intervals about which running agents are asked, if they are.
+    pub every: Option<Duration>,
+    /// Whether to print a line for each of them.
+    pub prints_intervals: bool,
 }
 
 impl Load {

@@ -11,7 +11,7 @@ const RATE: &str = "scheduled rumors per second";
 /// same width.
 pub fn ages(outcome: &Outcome) -> Plot {
     let millis = |ages: Vec<(f64, f64)>| ages.into_iter().map(|(x, us)| (x, us / 1e3)).collect();
-    let all = [("until read", &outcome.ages), ("as reported by agents", &outcome.agent_ages)]
+    let all = [("until read", &outcome.ages), ("as estimated by nodes", &outcome.agent_ages)]
         .into_iter()
         .filter(|(_, ages)| ages.count() > 0)
         .map(|(name, ages)| series(name, millis(ages.curve()), Style::Line))

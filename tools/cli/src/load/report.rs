@@ -41,7 +41,7 @@ pub struct Outcome {
     pub report: Report,
     /// The ages from the scheduled time until a rumor was read.
     pub ages: Ages,
-    /// The ages from publication until arrival at an agent, as the agents measured them.
+    /// The ages from publication until arrival at an agent, as the nodes estimated them.
     pub agent_ages: Ages,
 }
 
@@ -100,7 +100,9 @@ pub struct Report {
     pub copies_per_node: Option<f64>,
     /// The age of rumors, from their scheduled time until they were read.
     pub age_us: Option<Distribution>,
-    /// The age of rumors from publication until arrival, as the agents measured it. Null unless several agents were
+    /// By how much the comparison of the clocks can have changed an age. Null if there are no ages.
+    pub age_error_us: Option<u64>,
+    /// The age of rumors from publication until arrival, as their nodes estimated it. Null unless several agents were
     /// listed with `--control`.
     pub agent_age_us: Option<Distribution>,
     /// How many datagrams one node sent per second.
@@ -135,7 +137,7 @@ impl Outcome {
     /// Combines the parameters of a load test with its measurements.
     pub fn new(load: &Load, measured: Measured) -> Self {
         let Measured { agents, elapsed, published, total, by_node, allocations, hosts, dropped_out } = measured;
-        let Tally { figures: counted, ages, transit: agent_ages } = total;
+        let Tally { figures: counted, ages, transit: agent_ages, clock_error_us } = total;
         let (is_heard, delivered) = (load.readers() > 0, counted.delivered);
         let cpu = (counted.cpu_us > 0).then(|| Duration::from_micros(counted.cpu_us));
         let possible = published.published * load.readers();
@@ -167,6 +169,7 @@ impl Outcome {
             duplicates: counted.known,
             copies_per_node: is_heard.then(|| ratio(arrived, possible)),
             age_us: is_heard.then(|| ages.distribution()),
+            age_error_us: is_heard.then_some(clock_error_us),
             agent_age_us: (agent_ages.count() > 0).then(|| agent_ages.distribution()),
             datagrams_per_node_s: per_node_s(counted.datagrams),
             bytes_per_node_s: per_node_s(counted.sent),
@@ -202,6 +205,7 @@ impl Report {
             }
             None => format!("{} nodes, {} of them", self.nodes, self.publishers),
             Some([alone]) => format!("agent {alone}"),
+            Some(_) if self.publishers > 1 => format!("{} agents, {} of them", self.nodes, self.publishers),
             Some([publisher, ..]) => format!("{} agents, of which {publisher}", self.nodes),
             Some([]) => "no agent".to_owned(),
         }
@@ -221,7 +225,7 @@ impl Report {
 
     /// Returns the report as tables.
     pub fn text(&self, paint: Paint) -> String {
-        let named = [("age", &self.age_us), ("age at agents", &self.agent_age_us)];
+        let named = [("age", &self.age_us), ("nodes' estimate", &self.agent_age_us)];
         let named = named.into_iter().filter_map(|(name, ages)| Some((name, ages.clone()?)));
         let ages: Pairs<Distribution> = named.collect();
         let ages = if ages.0.is_empty() { String::new() } else { stat::distributions(&ages).render(paint) + "\n" };
@@ -238,6 +242,10 @@ impl Report {
         let none_of = |n: Option<u64>, style| if n.is_none_or(|n| n == 0) { PLAIN } else { style };
         let whole = if self.delivered_share.is_some_and(|share| share < 1.0) { BAD } else { PLAIN };
         let delivered = self.delivered.zip(self.delivered_share);
+        if let Some(error) = self.age_error_us.filter(|_| self.hosts.is_some()) {
+            let is_large = self.age_us.as_ref().is_some_and(|age| error > age.p50 / 2);
+            row("ages are exact to within", micros(error), if is_large { DOUBTFUL } else { PLAIN });
+        }
         row("published", self.published.to_string(), PLAIN);
         row("refused", self.refused.to_string(), none_of(Some(self.refused), DOUBTFUL));
         row("longest delay of a publication", micros(self.latest_us), PLAIN);

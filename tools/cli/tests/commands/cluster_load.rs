@@ -3,6 +3,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
+use std::time::Duration;
 
 use bruit::net::{Options, start};
 use bruit::{BootId, Config, Identity, Limits, Name, Params, Profile};
@@ -155,7 +156,7 @@ fn unusable_clusters_are_explained() {
         (&["--control", &joining.control], 1, "`joining` has not joined the cluster yet"),
         (&["--control", &a.control, "--size", "1025"], 1, "the limit is 1024"),
         (&["--control", &a.control, "--nodes", "3"], 2, "cannot be used with"),
-        (&["--control", &a.control, "--flat-out"], 2, "cannot be used with"),
+        (&["--control", &a.control, "--publishers", "3"], 4, "3 publishers among 2 agents"),
     ];
     for (args, code, said) in cases {
         let out = bruit(&[&["load", "--cluster"], args].concat(), "");
@@ -188,4 +189,40 @@ fn clients_leave_room_for_load_tests() {
         assert_eq!(client.try_wait().expect("our child"), None, "the client is still served");
         client.kill().and_then(|()| client.wait()).expect("our child");
     }
+}
+
+#[test]
+fn several_agents_publish_and_all_count() {
+    let [a, _b, _c] = cluster(&scratch("load-several"));
+    let out = a.ask(&["load", "--cluster", "--publishers", "2", "--rate", "401", "--duration", "2s", "--json"]);
+    assert_eq!(out.code, 0, "{out:?}");
+    let doc = out.json();
+    assert_eq!((&doc["published"], &doc["delivered_by_node"]), (&json!(802), &json!([400, 402, 802])), "{doc}");
+    assert_eq!((&doc["delivered_share"], &doc["age_us"]["count"]), (&json!(1.0), &json!(1_604)), "{doc}");
+    assert!(doc["hosts"].as_array().expect("a list").iter().all(|host| host["missing"] == 0), "{doc}");
+}
+
+#[test]
+fn a_cluster_runs_flat_out_with_a_line_for_each_interval() {
+    let [a, _b] = cluster(&scratch("load-flat-out"));
+    let out = a.ask(&["load", "--cluster", "--flat-out", "--publishers", "2", "--duration", "3s", "--every", "500ms"]);
+    let lines: Vec<&str> = out.stdout.lines().collect();
+    assert!(out.code == 0 && lines[0].contains("published/s") && lines[1].contains(" s "), "{out:?}");
+    assert!(out.stdout.contains("2 agents, 2 of them publish urgent rumors of 64 B for 3.00 s, flat out"), "{out:?}");
+    assert!(lines.iter().all(|line| line.chars().count() <= 80), "{}", out.stdout);
+}
+
+#[test]
+fn ages_include_the_time_in_a_queue() {
+    const PAUSE: Duration = Duration::from_millis(300);
+    let [a, b] = cluster(&scratch("load-queue"));
+    let load = begin(&a, &b, &["--duration", "5s"]);
+    until("the load has begun", || b.ask(&["stat", "--json"]).json()["counters"]["rumors_new"].as_u64() > Some(10));
+    // Meanwhile the rumors wait in the socket, where no node sees them grow older.
+    b.signal("STOP");
+    std::thread::sleep(PAUSE);
+    b.signal("CONT");
+    let doc: Value = serde_json::from_slice(&load.wait_with_output().expect("our child").stdout).expect("a document");
+    let [longest, error] = [&doc["age_us"]["max"], &doc["age_error_us"]].map(|us| us.as_u64().unwrap_or(0));
+    assert!(u128::from(longest + error) >= PAUSE.as_micros() * 9 / 10 && error > 0, "{doc}");
 }

@@ -35,7 +35,7 @@ fn agent_load_is_delivered_and_measured() {
     let counted = json!(bruit_agent::allocations::counted().map(|_| 0));
     assert_eq!(doc["allocations_after_start"], counted);
     let svg = std::fs::read_to_string(&picture).expect("the picture");
-    assert!(svg.contains("until read") && svg.contains("as reported by agents"), "{svg}");
+    assert!(svg.contains("until read") && svg.contains("as estimated by nodes"), "{svg}");
 }
 
 #[test]

@@ -189,8 +189,8 @@ fn a_task_says_why_it_cannot_begin() {
     Task::start(&dir, (5, 0), &args).fails(1, "in use");
     for wrong in [
         "--agents 2",
-        "--agents 2 --flat-out",
-        "--timeout 1s --flat-out",
+        "--agents 2 --find-max",
+        "--timeout 1s --find-max",
         "--cluster --agents 1",
         "--cluster --timeout 1s",
     ] {

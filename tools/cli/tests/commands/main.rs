@@ -44,6 +44,7 @@ mod questions;
 mod readiness;
 mod readme;
 mod realtime;
+mod recent;
 mod reload;
 mod restarts;
 mod rumors;

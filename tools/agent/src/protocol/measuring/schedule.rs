@@ -39,8 +39,6 @@ pub struct Due {
     pub number: u64,
     /// Its scheduled time.
     pub at: Duration,
-    /// The time since then.
-    pub delay: Duration,
 }
 
 /// The progress of a publisher in a load test. An agent that publishes sends it to its client.
@@ -68,6 +66,20 @@ impl Published {
     /// Returns how many rumors are published or refused.
     pub const fn offered(&self) -> u64 {
         self.published + self.refused
+    }
+
+    /// Returns the sum of the counts of two publishers. It has the last sequence number of this one.
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            over: self.over && other.over,
+            published: self.published + other.published,
+            refused: self.refused + other.refused,
+            refused_because: self.refused_because.or(other.refused_because),
+            given_up: self.given_up + other.given_up,
+            latest_us: self.latest_us.max(other.latest_us),
+            ..self
+        }
     }
 
     /// Counts a rumor that the node has refused. Keeps the first reason.
@@ -120,10 +132,35 @@ impl Pacer {
             } else {
                 let delay = now - at;
                 self.done.latest_us = self.done.latest_us.max(u64::try_from(delay.as_micros()).unwrap_or(u64::MAX));
-                self.count(publish(Due { number, at, delay }))?;
+                self.count(publish(Due { number, at }))?;
             }
         }
         self.done.over = self.is_over();
+        Ok(())
+    }
+
+    /// Like [`Pacer::publish_for`], but ignores the schedule. Each rumor is due when the node has taken the one before,
+    /// until `end` after the start.
+    ///
+    /// # Errors
+    /// As [`Pacer::publish_for`].
+    pub fn flood_for(
+        &mut self,
+        time: Duration,
+        end: Duration,
+        mut publish: impl FnMut(Due) -> Result<RumorId, CommandError>,
+    ) -> Result<(), CommandError> {
+        let mut at = self.start.elapsed();
+        let pause = end.min(at + time);
+        while at < pause {
+            match publish(Due { number: self.done.offered(), at }) {
+                // Backpressure sets the pace.
+                Err(CommandError::Refused(Refusal::RumorsWait { .. })) => std::thread::yield_now(),
+                result => self.count(result)?,
+            }
+            at = self.start.elapsed();
+        }
+        self.done.over = at >= end;
         Ok(())
     }
 

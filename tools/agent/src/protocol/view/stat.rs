@@ -14,6 +14,9 @@ pub struct Stat {
     pub own: String,
     /// Seconds since the agent started.
     pub uptime_s: f64,
+    /// The seconds that the counters and distributions cover. Missing if they count from the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub over_s: Option<f64>,
     /// Microseconds of processor time that the agent's process has used.
     pub cpu_us: u64,
     /// The node's counters.

@@ -93,7 +93,7 @@ pub fn needs(request: &Request) -> Needs {
         }
         Request::Zones {}
         | Request::Info {}
-        | Request::Stat {}
+        | Request::Stat { .. }
         | Request::Publish(_)
         | Request::Join { .. }
         | Request::Remove { .. }

@@ -18,9 +18,9 @@ pub fn events(shared: &Shared, monitor: &Monitor) {
     let mut count_at: Option<Instant> = None;
     shared.failures.inherit(cx);
     loop {
-        let due = count_at.into_iter().chain(shared.partitions.due()).chain(shared.page.sample(&cx.handle)).min();
-        let patience = due.map_or(Duration::from_secs(60), |at| at.saturating_duration_since(Instant::now()));
-        let event = cx.next_event(patience);
+        let others = count_at.into_iter().chain(shared.partitions.due()).chain(shared.page.sample(&cx.handle));
+        let due = others.fold(monitor.minute.sample(&cx.handle), Instant::min);
+        let event = cx.next_event(due.saturating_duration_since(Instant::now()));
         report_partition(shared);
         if count_at.is_some_and(|at| at <= Instant::now()) {
             shared.standings.report(cx);

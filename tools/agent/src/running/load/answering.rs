@@ -24,6 +24,7 @@ const CONFIRMED_WITHIN: Duration = Duration::from_secs(2);
 pub fn on_query(loads: &Arc<Loads>, received: Received<Run>) {
     let (phase, is_own) = (received.query.phase, received.asker() == loads.cx.handle.name());
     match loads.led() {
+        Some(_) if is_own && received.query.has_several && phase != Phase::Count => enqueue(loads, received),
         // This confirms the run to its agents, and refuses any other.
         Some(led) if phase != Phase::Report => refuse(received, led, "it leads a load test".to_owned()),
         Some(_) | None if is_own || phase == Phase::Count => received.reply(&None),
@@ -33,7 +34,7 @@ pub fn on_query(loads: &Arc<Loads>, received: Received<Run>) {
 
 /// Replies that this agent cannot take part.
 fn refuse(received: Received<Run>, run: u32, why: String) {
-    received.reply(&Some(Reply { run, cannot: Some(why), tally: None }));
+    received.reply(&Some(Reply { run, cannot: Some(why), ..Reply::default() }));
 }
 
 /// Passes a query to the thread. Without a thread it is dropped, and the leader reports that this agent is silent.
@@ -74,10 +75,15 @@ fn answer<'a>(loads: &'a Loads, present: Option<Counting<'a>>, received: Receive
         Some(counting) if is_same(&counting) && run.phase == Phase::Report => {
             return Some(Counting { run, asked: Some(received), ..counting });
         }
+        Some(mut counting) if is_same(&counting) && matches!(run.phase, Phase::Publish | Phase::Progress) => {
+            let part = &mut counting.part;
+            received.reply(&Some(if run.phase == Phase::Publish { part.publish(&run) } else { part.progress(&run) }));
+            return Some(Counting { confirmed: Instant::now(), ..counting });
+        }
         // A leader has only one run at a time.
         other => other.filter(|it| run.phase != Phase::Prepare || it.leader != leader && it.is_running(loads)),
     };
-    match Part::begin(loads, leader.id(), &run) {
+    match Part::begin(loads, leader, &run) {
         Ok(part) => {
             received.reply(&Some(Reply { run: run.run, ..Reply::default() }));
             Some(Counting { part, leader, run, confirmed: Instant::now(), asked: None })
@@ -113,9 +119,11 @@ impl Counting<'_> {
             return None;
         }
         let last = self.part.last_arrival();
-        if last.is_none() {
+        if last.is_none() && !self.part.has_share() {
             self.part.restart_counters();
         }
+        // Further publishers would keep each other going without the leader.
+        let last = last.filter(|_| !self.part.has_share());
         if last.map_or(self.confirmed, |last| last.max(self.confirmed)).elapsed() < TTL {
             return Some(self);
         }

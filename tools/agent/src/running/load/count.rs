@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use bruit::NodeId;
 use bruit::net::{Delivery, Handle};
 
+use super::clock;
 use crate::protocol::load::{Run, Stamp, Tally};
 use crate::protocol::measuring::counters::{of_node, since};
 use crate::protocol::measuring::{Ages, Figures};
@@ -17,17 +18,23 @@ const QUIET_FOR: Duration = Duration::from_secs(1);
 /// The numbers that this agent has counted since the beginning of a run, which is one load test.
 #[derive(Debug)]
 pub struct Count {
-    publisher: NodeId,
+    leader: NodeId,
+    /// Whether other members than the leader publish too.
+    has_several: bool,
+    /// How far the leader's clock is ahead.
+    offset_us: i64,
     run: u32,
-    /// The sequence number of the publisher's last rumor before the load test.
+    /// The sequence number of the leader's last rumor before the load test.
     after: u64,
-    /// The sequence number of the last rumor of the load test, or `u64::MAX` until it is known.
+    /// The sequence number of the leader's last rumor of the load test, or `u64::MAX` until it is known.
     last: u64,
-    /// The number of published rumors, once it is known.
+    /// The number of rumors that the others have published, once it is known.
     published: Option<u64>,
     heard: Figures,
+    /// The ages up to the last reply about the progress, and those since then.
     ages: Ages,
-    /// The ages from the publication, if the run asks for them.
+    recent: Ages,
+    /// The ages that the node has estimated, if the run asks for them.
     transit: Option<Ages>,
     /// The times at which the first and the latest rumor of the load test arrived.
     arrived: Option<(Instant, Instant)>,
@@ -36,17 +43,19 @@ pub struct Count {
 }
 
 impl Count {
-    /// Begins to count the rumors that the member `publisher` publishes in a load test. `before` has the agent's
-    /// present counters.
-    pub fn new(before: Figures, publisher: NodeId, run: &Run) -> Self {
+    /// Begins to count the rumors of a load test. `before` has the agent's present counters.
+    pub fn new(before: Figures, leader: NodeId, offset_us: i64, run: &Run) -> Self {
         Self {
-            publisher,
+            leader,
+            has_several: run.has_several,
+            offset_us,
             run: run.run,
             after: run.after,
             last: u64::MAX,
             published: None,
             heard: Figures::default(),
             ages: Ages::default(),
+            recent: Ages::default(),
             transit: run.with_transit.then(Ages::default),
             arrived: None,
             before,
@@ -67,27 +76,29 @@ impl Count {
     /// Counts a rumor of the load test that the node delivers, or a loss that it reports.
     pub fn take(&mut self, delivery: &Delivery) {
         match delivery {
-            Delivery::Rumor(rumor) if rumor.id.origin == self.publisher && rumor.id.sequence > self.after => {
+            Delivery::Rumor(rumor) if rumor.id.origin != self.leader || rumor.id.sequence > self.after => {
                 let Some(stamp) = Stamp::decode(&rumor.payload).filter(|stamp| stamp.run == self.run) else { return };
                 let now = Instant::now();
                 self.heard.delivered += 1;
                 self.arrived = Some((self.arrived.map_or(now, |(first, _)| first), now));
-                self.ages.record(Duration::from_micros(stamp.delay_us.into()) + rumor.age);
+                self.recent.record(stamp.age(clock::micros_at(now).wrapping_add(self.offset_us)));
                 if let Some(transit) = &mut self.transit {
                     transit.record(rumor.age);
                 }
             }
-            Delivery::Lost { origin, from, to, .. } if *origin == self.publisher => {
+            Delivery::Lost { origin, from, to, .. } if *origin == self.leader => {
                 self.heard.lost += (to.min(&self.last) + 1).saturating_sub(*from.max(&(self.after + 1)));
             }
+            Delivery::Lost { from, to, .. } if self.has_several => self.heard.lost += (to + 1).saturating_sub(*from),
             Delivery::Resync { lost } => self.heard.unread += lost,
             Delivery::Rumor(_) | Delivery::Lost { .. } | Delivery::Reread { .. } => {}
         }
     }
 
-    /// Stores how many rumors were published, and the sequence number of the last one, as far as `run` says so.
-    pub fn learn(&mut self, run: &Run) {
-        self.published = run.published;
+    /// Stores how many rumors were published, and the sequence number of the last one, as far as `run` says so. This
+    /// agent does not receive its `own` rumors.
+    pub fn learn(&mut self, run: &Run, own: u64) {
+        self.published = run.published.map(|all| all.saturating_sub(own));
         self.last = run.last.unwrap_or(u64::MAX);
     }
 
@@ -110,8 +121,17 @@ impl Count {
         self.heard.lost.min(self.published.unwrap_or(u64::MAX).saturating_sub(self.heard.delivered))
     }
 
+    /// Returns the number of deliveries so far, and the ages since the last call.
+    pub fn progress(&mut self) -> Tally {
+        self.ages.merge(&self.recent);
+        let figures = Figures { delivered: self.heard.delivered, ..Figures::default() };
+        Tally { figures, ages: std::mem::take(&mut self.recent), ..Tally::default() }
+    }
+
     /// Returns all that this agent has counted in the load test so far.
     pub fn tally(&self, handle: &Handle) -> Tally {
+        let mut ages = self.ages.clone();
+        ages.merge(&self.recent);
         let span = self.arrived.map_or(Duration::ZERO, |(first, last)| last.duration_since(first));
         let figures = Figures {
             delivered: self.heard.delivered,
@@ -122,7 +142,7 @@ impl Count {
             span_us: micros(span),
             ..since(counters(handle), self.before)
         };
-        Tally { figures, ages: self.ages.clone(), transit: self.transit.clone().unwrap_or_default() }
+        Tally { figures, ages, transit: self.transit.clone().unwrap_or_default(), clock_error_us: 0 }
     }
 }
 
@@ -156,11 +176,14 @@ mod tests {
             after: 0,
             last: Some(9),
             published: Some(9),
+            by_leader: 9,
             patience_ms: 0,
             with_transit: false,
+            has_several: false,
+            share: None,
         };
-        let mut count = Count::new(Figures::default(), publisher, &run);
-        count.learn(&run);
+        let mut count = Count::new(Figures::default(), publisher, 0, &run);
+        count.learn(&run, 0);
         let begin = Instant::now();
         let lost = |from, to| Delivery::Lost { origin: publisher, boot: 1, from, to };
         count.take(&lost(1, 4));
@@ -169,7 +192,7 @@ mod tests {
         assert!(count.is_complete(begin, begin + QUIET_FOR), "they were among the unread ones");
         count.take(&lost(5, 9));
         assert!(count.is_complete(begin, begin));
-        count.learn(&Run { published: Some(6), ..run });
+        count.learn(&Run { published: Some(6), ..run }, 0);
         assert_eq!(count.lost(), 6, "the other three had other topics");
     }
 }

@@ -2,9 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use bruit::Name;
+
 use super::Loads;
 use crate::protocol::Refused;
-use crate::protocol::load::{Heard, Phase, Step, TTL, other_run};
+use crate::protocol::load::{Heard, Phase, Reply, Step, TTL, other_run};
 use crate::protocol::sockets::Stream;
 use crate::running::clients::stream::send_document;
 use crate::running::queries;
@@ -24,15 +26,29 @@ const PATIENCE_MAX: Duration = Duration::from_secs(3_600);
 /// If the client has gone or does not read.
 pub fn lead(stream: &Stream, loads: &Loads, step: &Step) -> std::io::Result<()> {
     let mut out = stream;
-    let ask = |timeout| queries::ask_all(&loads.cx, &step.run, timeout);
-    let outcomes = match hold(loads, step).and_then(|()| timeout(loads, step).map(ask).transpose()) {
-        Ok(outcomes) => outcomes,
+    let ask = |timeout| ask(loads, step, timeout);
+    let replies = match hold(loads, step).and_then(|()| timeout(loads, step).map(ask).transpose()) {
+        Ok(replies) => replies,
         Err(no) => return send_document(&mut out, &Refused::from(&no)),
     };
-    for (name, outcome) in outcomes.into_iter().flatten() {
-        send_document(&mut out, &Heard::new(name.as_str(), outcome.ok().flatten().as_ref()))?;
+    for (name, reply) in replies.into_iter().flatten() {
+        send_document(&mut out, &Heard::new(name.as_str(), reply.as_ref()))?;
     }
     send_document(&mut out, &Heard { schema: 1, ..Heard::default() })
+}
+
+/// The name of each agent that was asked, with its reply if it has given one.
+type Replies = Box<dyn Iterator<Item = (Name, Option<Reply>)>>;
+
+/// Asks the agents that shall publish, or in any other phase all.
+fn ask(loads: &Loads, Step { run, to, .. }: &Step, timeout: Duration) -> Result<Replies, Failure> {
+    if run.phase != Phase::Publish {
+        let outcomes = queries::ask_all(&loads.cx, run, timeout)?;
+        return Ok(Box::new(outcomes.map(|(name, outcome)| (name, outcome.ok().flatten()))));
+    }
+    let asked: Vec<_> = to.iter().filter_map(|name| Some((Name::new(name)?, run.clone()))).collect();
+    let replies = queries::ask_each(&loads.cx, &asked, timeout).into_iter().map(|outcome| outcome?.ok()?);
+    Ok(Box::new(asked.into_iter().map(|(name, _)| name).zip(replies)))
 }
 
 /// Begins, renews or ends the run. Fails if this agent leads another one.
@@ -46,11 +62,14 @@ fn hold(loads: &Loads, step: &Step) -> Result<(), Failure> {
 }
 
 /// Returns how long the members may take to reply, or `None` if the step asks none.
-fn timeout(loads: &Loads, Step { run, end }: &Step) -> Option<Duration> {
+fn timeout(loads: &Loads, Step { run, end, .. }: &Step) -> Option<Duration> {
+    let patience = Duration::from_millis(run.patience_ms).min(PATIENCE_MAX);
     let settling = match run.phase {
-        Phase::Prepare if !end => Duration::ZERO,
-        Phase::Report if !end => Duration::from_millis(run.patience_ms).min(PATIENCE_MAX),
-        Phase::Prepare | Phase::Count | Phase::Report => return None,
+        _ if *end => return None,
+        Phase::Count => return None,
+        Phase::Progress => return Some(patience),
+        Phase::Prepare | Phase::Publish => Duration::ZERO,
+        Phase::Report => patience,
     };
     let members = loads.cx.handle.own_view().members().len() as u32;
     Some(settling + REPLY_WITHIN + FOR_EACH_MEMBER * members)

@@ -1,9 +1,10 @@
 //! Takes part in load tests of the whole cluster; [`crate::protocol::load`] describes the exchange.
 //!
 //! `leading` asks the other agents, and `publish` sends the rumors. `answering` is the side of the others, which
-//! count through `part`. While there is no run, no thread exists.
+//! count through `part`, by the leader's `clock`. While there is no run, no thread exists.
 
 mod answering;
+pub mod clock;
 mod count;
 mod leading;
 mod part;

@@ -1,12 +1,14 @@
-//! This agent's part in one load test: its subscription, its count, and its report.
+//! This agent's part in one load test: its subscription, its count, its share of the rumors, and its report.
 
 use std::time::{Duration, Instant};
 
-use bruit::{NodeId, Order, Topic};
+use bruit::{Name, Order, Topic};
 
 use super::Loads;
+use super::clock::Offset;
 use super::count::{self, Count};
-use crate::protocol::load::{Phase, Reply, Run, TOPIC};
+use super::publish::Share;
+use crate::protocol::load::{Phase, Reply, Run, TOPIC, Tally};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
 use crate::running::threads::locked;
 
@@ -17,6 +19,10 @@ pub const SETTLE_EVERY: Duration = Duration::from_millis(20);
 pub struct Part<'a> {
     loads: &'a Loads,
     _subscription: RumorSubscription<'a>,
+    leader: Name,
+    /// The offset of the leader's clock at the beginning.
+    offset: Offset,
+    share: Option<Share>,
     /// When this agent was first asked for its report.
     reports_since: Option<Instant>,
 }
@@ -29,18 +35,55 @@ impl Drop for Part<'_> {
 
 impl<'a> Part<'a> {
     /// Begins to count the rumors of a run, or says why not.
-    pub fn begin(loads: &'a Loads, publisher: NodeId, run: &Run) -> Result<Self, String> {
+    pub fn begin(loads: &'a Loads, leader: Name, run: &Run) -> Result<Self, String> {
         if run.phase != Phase::Prepare {
             return Err("restarted or cut off during the run".to_owned());
         }
         let subscription = loads.subscriptions.add_silent(&loads.cx.handle, Topic::new(TOPIC), Order::Arrival);
         let subscription = subscription.map_err(|error| error.to_string())?;
+        let offset = Offset::measure(&loads.cx, leader).ok_or("it gets no answer to the question for the time")?;
         let (before, mut count) = (count::counters(&loads.cx.handle), locked(&loads.count));
         if count.is_some() {
             return Err("it takes part in another load test".to_owned());
         }
-        *count = Some(Count::new(before, publisher, run));
-        Ok(Self { loads, _subscription: subscription, reports_since: None })
+        *count = Some(Count::new(before, leader.id(), offset.estimate(), run));
+        Ok(Self { loads, _subscription: subscription, leader, offset, share: None, reports_since: None })
+    }
+
+    /// Begins to publish this agent's share, unless it has done so.
+    pub fn publish(&mut self, run: &Run) -> Reply {
+        let (None, Some(share)) = (&self.share, run.share) else { return self.reply(run, None) };
+        match Share::begin(&self.loads.cx.handle, share, self.offset.estimate()) {
+            Ok(share) => self.share = Some(share),
+            Err(error) => return Reply { run: run.run, cannot: Some(error.to_string()), ..Reply::default() },
+        }
+        self.reply(run, None)
+    }
+
+    /// Whether this agent has got a share to publish.
+    pub const fn has_share(&self) -> bool {
+        self.share.is_some()
+    }
+
+    /// Returns the reply about the progress.
+    pub fn progress(&self, run: &Run) -> Reply {
+        let tally = locked(&self.loads.count).as_mut().map(Count::progress);
+        self.reply(run, tally)
+    }
+
+    fn reply(&self, run: &Run, tally: Option<Tally>) -> Reply {
+        match self.share.as_ref().map(Share::progress).transpose() {
+            Ok(published) => Reply { run: run.run, cannot: None, tally, published },
+            Err(why) => Reply { run: run.run, cannot: Some(why), ..Reply::default() },
+        }
+    }
+
+    /// Returns the number of rumors that this agent has published itself.
+    fn own_rumors(&self, run: &Run) -> u64 {
+        if self.leader == self.loads.cx.handle.name() {
+            return run.by_leader;
+        }
+        self.share.as_ref().and_then(|share| share.progress().ok()).map_or(0, |done| done.published)
     }
 
     /// Returns the time at which the latest rumor of the run arrived.
@@ -63,10 +106,13 @@ impl<'a> Part<'a> {
         let since = *self.reports_since.get_or_insert_with(Instant::now);
         let mut counting = locked(&self.loads.count);
         let (count, now) = (counting.as_mut()?, Instant::now());
-        count.learn(run);
+        count.learn(run, self.own_rumors(run));
         if !count.is_complete(since, now) && now.duration_since(since) < Duration::from_millis(run.patience_ms) {
             return None;
         }
-        Some(Reply { run: run.run, cannot: None, tally: Some(count.tally(&self.loads.cx.handle)) })
+        let tally = count.tally(&self.loads.cx.handle);
+        drop(counting);
+        let clock_error_us = self.offset.error_us(Offset::measure(&self.loads.cx, self.leader));
+        Some(self.reply(run, Some(Tally { clock_error_us, ..tally })))
     }
 }

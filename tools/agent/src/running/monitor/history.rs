@@ -10,6 +10,7 @@ use bruit::net::Handle;
 use bruit::{Event, Notice, Phase};
 
 use super::keys_in_conflict::KeysInConflict;
+use super::minute::Minute;
 use super::rates::Rates;
 use super::reachability::Reachability;
 use super::snapshot::LastKnown;
@@ -22,6 +23,7 @@ pub struct Monitor {
     /// The zones for whose links the configuration has settings of their own.
     pub(super) linked_zones: BTreeSet<String>,
     pub(super) rates: Rates,
+    pub minute: Minute,
     pub(super) conflicts: KeysInConflict,
     pub(super) last_known: LastKnown,
     pub(super) reachability: Reachability,

@@ -8,13 +8,16 @@ mod health;
 pub mod history;
 mod keys_in_conflict;
 mod metrics;
+pub mod minute;
 mod problems;
 mod rates;
 mod reachability;
 mod snapshot;
+mod stat;
 mod status;
 
 pub use bruit::internals::metrics::{SLOW_AFTER, classic};
 pub use health::{healthy, ready};
 pub use metrics::{CLASSIC, Metrics, OPEN_METRICS, metrics, metrics_without_node};
+pub use stat::stat;
 pub use status::{status, status_without_node};

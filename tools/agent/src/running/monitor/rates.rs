@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use bruit::internals::net::{Ranges, Zone};
 
+use super::minute;
 use super::snapshot::Snapshot;
+use crate::protocol::view::Distribution;
 use crate::running::threads::locked;
 
 /// Rates are averaged over at least this time, unless all samples are more recent.
@@ -93,43 +95,13 @@ impl Window {
         (self.per_second(before.0, now.0), self.per_second(before.1, now.1))
     }
 
-    /// Returns how many durations a histogram has recorded per second, and the given quantiles of these durations. The
-    /// quantiles are `None` if no duration was recorded.
-    pub fn durations<const N: usize>(&self, name: &str, quantiles: [f64; N]) -> (f64, [Option<u64>; N]) {
-        let of = |sample: &Sample| sample.ranges.iter().find(|ranges| ranges.name == name).cloned();
-        let Some(now) = of(&self.now) else { return (0.0, [None; N]) };
-        let recent = match of(&self.before) {
-            Some(before) => since(now, &before),
-            None => now,
-        };
-        let count = recent.counts.iter().map(|(_, n)| *n).sum::<u64>() + recent.longer;
-        (count as f64 / self.seconds, quantiles.map(|q| quantile(&recent, q)))
+    /// Returns the durations that a histogram has recorded.
+    pub fn durations(&self, name: &str) -> Option<Distribution> {
+        let is_named = |ranges: &&Ranges| ranges.name == name;
+        Some(minute::between(self.before.ranges.iter().find(is_named), self.now.ranges.iter().find(is_named)?))
     }
 
     fn per_second(&self, before: u64, now: u64) -> f64 {
         now.saturating_sub(before) as f64 / self.seconds
     }
-}
-
-/// Returns the durations that were recorded after `before`.
-fn since(mut now: Ranges, before: &Ranges) -> Ranges {
-    for ((_, count), (_, earlier)) in now.counts.iter_mut().zip(&before.counts) {
-        *count = count.saturating_sub(*earlier);
-    }
-    now.longer = now.longer.saturating_sub(before.longer);
-    now
-}
-
-/// Returns a quantile in microseconds, as if the durations were spread evenly over their range.
-fn quantile(ranges: &Ranges, q: f64) -> Option<u64> {
-    let total = ranges.counts.iter().map(|(_, n)| *n).sum::<u64>() + ranges.longer;
-    let (mut from, mut below) = (Duration::ZERO, 0);
-    for (to, count) in &ranges.counts {
-        let wanted = q * total as f64 - below as f64;
-        if *count > 0 && wanted <= *count as f64 {
-            return Some((from + (*to - from).mul_f64(wanted.max(0.0) / *count as f64)).as_micros() as u64);
-        }
-        (from, below) = (*to, below + count);
-    }
-    (total > 0).then_some(from.as_micros() as u64)
 }

@@ -3,18 +3,19 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use bruit::internals::net::Zone;
+use bruit::internals::net::{Ranges, Zone};
 use bruit::{DropReason, NodeId};
 
 use super::history::Monitor;
-use super::problems;
 use super::rates::Window;
 use super::snapshot::Snapshot;
+use super::{minute, problems};
 use crate::protocol::event::timestamp;
 use crate::protocol::status::{
-    About, Counts, Drops, Limit, Line, Member, Messages, Problem, SeedName, Severity, Status, Traffic, ZoneStatus,
+    About, Counts, Drops, Limit, Line, Member, Messages, Problem, Rounds, SeedName, Severity, Status, Traffic,
+    ZoneStatus,
 };
-use crate::protocol::view::Usage;
+use crate::protocol::view::{Distribution, Usage};
 use crate::running::convert;
 use crate::running::membership::departures;
 use crate::running::network::seeds;
@@ -63,6 +64,7 @@ pub fn status(shared: &Shared, monitor: &Monitor) -> Status {
         zones: snapshot.zones.iter().map(|zone| with_rates(zone, &window)).collect(),
         traffic: traffic(&window),
         messages: MESSAGES.iter().map(|(kind, histogram)| messages(&snapshot, &window, kind, histogram)).collect(),
+        rounds: rounds(&snapshot, monitor),
         drops: dropped(&snapshot, &lost, &window),
         limits: snapshot.info.limits.iter().map(limit).collect(),
         conflicts: snapshot.conflicts.keys.clone(),
@@ -96,6 +98,7 @@ fn empty(agent: About) -> Status {
         zones: Vec::new(),
         traffic: Traffic::default(),
         messages: Vec::new(),
+        rounds: None,
         drops: Vec::new(),
         limits: Vec::new(),
         conflicts: Vec::new(),
@@ -181,18 +184,33 @@ fn traffic(window: &Window) -> Traffic {
         received_datagrams_s: window.counter("datagrams_received"),
         received_bytes_s: window.counter("bytes_received"),
         dropped_datagrams_s: (0..DropReason::ALL.len() + LOST.len()).map(|at| window.drops(at)).sum(),
+        published_s: window.counter("rumors_published"),
+        written_s: window.counter("state_written"),
     }
+}
+
+fn rounds(snapshot: &Snapshot, monitor: &Monitor) -> Option<Rounds> {
+    let (before, is_of_rounds) = (monitor.minute.before(minute::KEPT_FOR)?, |ranges: &&Ranges| ranges.name == "round");
+    let recent = minute::between(before.ranges.iter().find(is_of_rounds), snapshot.ranges.iter().find(is_of_rounds)?);
+    let Distribution { count, p50, p99, max, .. } = recent;
+    (count > 0).then(|| Rounds {
+        over_s: before.at.elapsed().as_secs_f64(),
+        count,
+        p50_us: p50,
+        p99_us: p99,
+        max_us: max,
+    })
 }
 
 fn messages(snapshot: &Snapshot, window: &Window, kind: &str, histogram: &str) -> Messages {
     let total = snapshot.stats.histograms.iter().find(|figure| figure.name == histogram);
-    let (per_s, [age_p50_us, age_p99_us]) = window.durations(histogram, [0.5, 0.99]);
+    let recent = window.durations(histogram).filter(|recent| recent.count > 0);
     Messages {
         kind: kind.to_owned(),
         total: total.map_or(0, |figure| figure.summary.count),
-        per_s,
-        age_p50_us,
-        age_p99_us,
+        per_s: recent.as_ref().map_or(0.0, |recent| recent.count as f64 / window.seconds),
+        age_p50_us: recent.as_ref().map(|recent| recent.p50),
+        age_p99_us: recent.as_ref().map(|recent| recent.p99),
     }
 }
 

@@ -10,18 +10,17 @@ use serde_json::Value;
 
 use crate::config::Seed;
 use crate::protocol::view::{
-    Asked, Clients, Counts, Distribution, FenceOfMember, Fingerprints, Info, Member, Members, Pairs, Seal, Socket,
-    Stat, Usage, Zones,
+    Asked, Clients, Counts, FenceOfMember, Fingerprints, Info, Member, Members, Pairs, Seal, Socket, Usage, Zones,
 };
 use crate::protocol::{Request, Subscribe, event};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
 use crate::running::clients::{farewells, lines, quotas, unread};
 use crate::running::convert::{fence, millis, phase, refused, zone};
 use crate::running::membership::departures;
+use crate::running::monitor;
 use crate::running::network::seeds;
 use crate::running::shared::Shared;
 use crate::running::state::{folds, storage};
-use crate::running::{load, monitor};
 use crate::terminal::failure::{Code, Failure};
 
 /// Returns the maximum length in bytes of the answer to a request. Returns 0 if the answer is always short, or if its
@@ -178,24 +177,6 @@ fn clients(shared: &Shared) -> Clients {
                     .saturating_mul(lines::BYTES_MAX.max(shared.subscriptions.bytes_max)),
             ),
         },
-    }
-}
-
-/// Returns the agent's counters and measurements.
-pub fn stat(shared: &Shared) -> Stat {
-    let handle = &shared.cx.handle;
-    let stats = handle.stats();
-    Stat {
-        schema: 1,
-        own: handle.name().to_string(),
-        uptime_s: handle.info().uptime.as_millis() as f64 / 1e3,
-        cpu_us: load::cpu_us(),
-        counters: stats.counters.into_iter().collect(),
-        io: stats.io.into_iter().collect(),
-        drops: stats.drops.into_iter().map(|(reason, n)| (reason.name(), n)).collect(),
-        received: stats.received.into_iter().map(|(kind, n)| (kind.name(), n)).collect(),
-        sent: stats.sent.into_iter().map(|(kind, n)| (kind.name(), n)).collect(),
-        histograms: stats.histograms.iter().map(|f| (f.name, Distribution::new(f.unit, f.summary))).collect(),
     }
 }
 

@@ -173,7 +173,7 @@ fn answer_to(request: &Request, shared: &Shared, monitor: &Monitor, asker: Asker
         Request::Members {} => output::json(&answers::members(shared)),
         Request::Zones {} => document(answers::zones(shared)),
         Request::Info {} => output::json(&answers::info(shared)),
-        Request::Stat {} => output::json(&answers::stat(shared)),
+        Request::Stat { last_ms } => output::json(&monitor::stat(shared, monitor, last_ms.map(Duration::from_millis))),
         Request::Status {} => output::json(&monitor::status(shared, monitor)),
         Request::Examine { local, timeout_ms } => {
             output::json(&examine::examine(&shared.examiner, &shared.links, *local, *timeout_ms))

@@ -7,6 +7,7 @@ use bruit_agent::protocol::view::Distribution;
 use bruit_agent::terminal::output::{BAD, BOLD, Cell, PLAIN, Paint, Table, bytes, micros};
 use serde::Serialize;
 
+use super::intervals::Interval;
 use super::member::Silent;
 
 /// The most hosts in the table of the worst hosts.
@@ -23,6 +24,8 @@ pub struct Hosts {
     pub silent: Vec<Silent>,
     /// The traffic that the measurement itself has caused.
     pub overhead: Overhead,
+    /// The figures of each interval that has ended while rumors were published.
+    pub intervals: Vec<Interval>,
 }
 
 /// The cost of the measurement itself: of asking the agents to take part, and of collecting their reports.
@@ -52,6 +55,8 @@ pub struct Host {
     pub copies: Option<f64>,
     /// The ages of the rumors that arrived.
     pub age_us: Option<Distribution>,
+    /// By how much the host may be wrong about the leader's clock.
+    pub clock_error_us: Option<u64>,
     /// Bytes of UDP payload sent.
     pub sent_bytes: u64,
     /// Bytes of UDP payload received.
@@ -71,6 +76,7 @@ impl Host {
             missing: None,
             copies: None,
             age_us: None,
+            clock_error_us: None,
             sent_bytes: figures.sent,
             received_bytes: figures.received,
             cpu_ms: figures.cpu_us as f64 / 1e3,
@@ -78,7 +84,7 @@ impl Host {
     }
 
     /// Returns the figures of a host that has reported on so many published rumors.
-    pub fn of_report(name: &str, Tally { figures, ages, .. }: &Tally, published: u64) -> Self {
+    pub fn of_report(name: &str, Tally { figures, ages, clock_error_us, .. }: &Tally, published: u64) -> Self {
         let settled = figures.delivered + figures.lost + figures.unread;
         Self {
             delivered: Some(figures.delivered),
@@ -87,12 +93,13 @@ impl Host {
             missing: Some(published.saturating_sub(settled)),
             copies: (figures.new > 0).then(|| (figures.new + figures.known) as f64 / figures.new as f64),
             age_us: Some(ages.distribution()),
+            clock_error_us: Some(*clock_error_us),
             ..Self::of_publisher(name, figures)
         }
     }
 
     /// Returns how many published rumors did not arrive at this host.
-    fn failures(&self) -> u64 {
+    pub fn failures(&self) -> u64 {
         [self.lost, self.unread, self.missing].into_iter().flatten().sum()
     }
 

@@ -15,6 +15,8 @@ use bruit_agent::terminal::progress::Line;
 
 use super::listed::Listed;
 use super::member::{Participant, Silent, joined};
+use crate::commands::set::millis;
+use crate::load::Load;
 
 /// If the publishing agent sends no progress report for this long, the load test fails.
 const TELLS_WITHIN: Duration = Duration::from_secs(10);
@@ -49,13 +51,14 @@ struct Lead {
 impl Lead {
     /// Returns the request that begins, renews or ends the run without asking anybody.
     fn step(&self, end: bool) -> Request {
-        Request::LoadStep(Step { run: Run { phase: Phase::Count, ..self.run.clone() }, end })
+        Request::LoadStep(Step { run: Run { phase: Phase::Count, ..self.run.clone() }, end, to: Vec::new() })
     }
 
     /// Reserves the agent for the run.
     fn begin(mut client: Client, run: Run) -> Result<Self, Failure> {
         client.patience(Some(TELLS_WITHIN))?;
-        client.ask_raw(&Request::LoadStep(Step { run: Run { phase: Phase::Count, ..run.clone() }, end: false }))?;
+        let step = Step { run: Run { phase: Phase::Count, ..run.clone() }, end: false, to: Vec::new() };
+        client.ask_raw(&Request::LoadStep(step))?;
         Ok(Self { client, run, renewed: Instant::now() })
     }
 }
@@ -76,7 +79,7 @@ impl<'a> Inquiry<'a> {
         control: &'a Control,
         listed: Option<Listed>,
         publishing: Publishing,
-        patience: Duration,
+        load: &Load,
     ) -> Result<Self, Failure> {
         let mut client = Client::connect(control)?;
         let info = joined(&mut client)?;
@@ -86,13 +89,17 @@ impl<'a> Inquiry<'a> {
             after: publish_first(&mut client, publishing)?,
             last: None,
             published: None,
-            patience_ms: u64::try_from(patience.as_millis()).unwrap_or(u64::MAX),
+            by_leader: 0,
+            patience_ms: millis(load.patience),
             with_transit: listed.is_some(),
+            has_several: load.publishers > 1,
+            share: None,
         };
         Ok(Self { control, lead: Lead::begin(client, run)?, listed, info, silent: Vec::new() })
     }
 
-    /// Returns the agents that shall count: the listed ones, or else all other members that are up, by name.
+    /// Returns the agents that shall count: the listed ones, or else all other members that are up, by name. With
+    /// several publishers, the leader counts too, and comes first.
     ///
     /// # Errors
     /// If a whole cluster is to be measured, but the publisher is its only member.
@@ -109,6 +116,8 @@ impl<'a> Inquiry<'a> {
             return Err(Failure::because(cause)
                 .advise("start more agents that join it, or measure nodes in this process with `bruit load` alone"));
         }
+        let leader = members.iter().filter(|member| self.lead.run.has_several && member.id == self.info.id);
+        others.splice(..0, leader.filter_map(Participant::new));
         Ok(others)
     }
 
@@ -119,7 +128,7 @@ impl<'a> Inquiry<'a> {
 
     /// Returns the counters of the agent that publishes.
     pub fn stat(&mut self) -> Result<Stat, Failure> {
-        self.lead.client.ask(&Request::Stat {})
+        self.lead.client.ask(&Request::Stat { last_ms: None })
     }
 
     /// Asks these agents to count the rumors of this run. Returns those that are ready.
@@ -130,13 +139,57 @@ impl<'a> Inquiry<'a> {
         self.ask(agents, "asking agents", |agent, _| agent)
     }
 
-    /// Makes the agent publish all rumors. Meanwhile shows a progress line with this name.
-    pub fn publish(&mut self, publishing: Publishing, name: &str) -> Result<Published, Failure> {
-        let progress = Line::new(name);
+    /// Makes the leader publish all its rumors, and calls `tell` with its progress.
+    pub fn publish(
+        &mut self,
+        publishing: Publishing,
+        mut tell: impl FnMut(&mut Self, &Published) -> Result<(), Failure>,
+    ) -> Result<Published, Failure> {
         publish(&mut Client::connect(self.control)?, publishing, |told| {
-            crate::load::tell(&progress, told.offered(), publishing.rumors);
-            self.renew()
+            self.renew()?;
+            tell(self, told)
         })
+    }
+
+    /// Makes each of these agents begin to publish a share. Returns their replies.
+    pub fn share(&mut self, to: Vec<String>, share: Publishing) -> Result<BTreeMap<String, Reply>, Failure> {
+        let run = Run { phase: Phase::Publish, share: Some(share), ..self.lead.run.clone() };
+        self.replies(Step { run, end: false, to })
+    }
+
+    /// Asks all agents for their progress. Returns the replies that arrive in time.
+    pub fn progress(&mut self, within: Duration) -> Result<BTreeMap<String, Reply>, Failure> {
+        let run = Run { phase: Phase::Progress, patience_ms: millis(within), ..self.lead.run.clone() };
+        self.replies(Step { run, end: false, to: Vec::new() })
+    }
+
+    fn replies(&mut self, step: Step) -> Result<BTreeMap<String, Reply>, Failure> {
+        let (mut client, mut replies) = (self.send(step)?, BTreeMap::new());
+        while let Some((name, reply)) = self.next_reply(&mut client)? {
+            replies.extend(reply.map(|reply| (name, reply)));
+        }
+        Ok(replies)
+    }
+
+    /// Sends a step over a connection of its own, which is returned.
+    fn send(&self, step: Step) -> Result<Client, Failure> {
+        let client = Client::connect(self.control)?;
+        client.sender()?.send(line(&Request::LoadStep(step)).as_bytes())?;
+        Ok(client)
+    }
+
+    /// Returns the name of the next agent and its reply, if it has given one. Returns `None` after the last agent.
+    fn next_reply(&mut self, client: &mut Client) -> Result<Option<(String, Option<Reply>)>, Failure> {
+        loop {
+            self.renew()?;
+            let heard: Heard = match client.next_within(Some(RENEW_EVERY))? {
+                Next::Line(said) => parse(&said)?,
+                Next::Nothing => continue,
+                Next::Closed => return Err(client.closed()),
+            };
+            let reply = heard.reply();
+            return Ok(heard.name.map(|name| (name, reply)));
+        }
     }
 
     /// Renews the run, if that was done more than [`RENEW_EVERY`] ago.
@@ -170,7 +223,7 @@ impl<'a> Inquiry<'a> {
             self.renew()?;
         }
         let left = end.saturating_duration_since(Instant::now());
-        self.lead.run.patience_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
+        self.lead.run.patience_ms = millis(left);
         Ok(last)
     }
 
@@ -179,11 +232,17 @@ impl<'a> Inquiry<'a> {
     pub fn report<T>(
         &mut self,
         agents: Vec<Participant>,
-        published: &Published,
+        published: u64,
+        of_leader: &Published,
         mut take: impl FnMut(&str, Tally) -> T,
     ) -> Result<Vec<T>, Failure> {
-        let run = &mut self.lead.run;
-        (run.phase, run.published, run.last) = (Phase::Report, Some(published.published), Some(published.last));
+        self.lead.run = Run {
+            phase: Phase::Report,
+            published: Some(published),
+            by_leader: of_leader.published,
+            last: Some(of_leader.last),
+            ..self.lead.run.clone()
+        };
         self.ask(agents, "collecting reports", |agent, reply| take(&agent.name, reply.tally.unwrap_or_default()))
     }
 
@@ -201,22 +260,15 @@ impl<'a> Inquiry<'a> {
             return Ok(Vec::new());
         }
         let (progress, all) = (Line::new(what), agents.len());
-        let mut client = Client::connect(self.control)?;
-        client.sender()?.send(line(&Request::LoadStep(Step { run: self.lead.run.clone(), end: false })).as_bytes())?;
+        let mut client = self.send(Step { run: self.lead.run.clone(), end: false, to: Vec::new() })?;
         let numbered = agents.into_iter().enumerate();
         let mut waiting: BTreeMap<_, _> = numbered.map(|(nth, agent)| (agent.name.clone(), (nth, agent))).collect();
         let (mut taken, mut unanswered) = (BTreeMap::new(), Vec::new());
         while !waiting.is_empty() {
-            self.renew()?;
-            let heard: Heard = match client.next_within(Some(RENEW_EVERY))? {
-                Next::Line(said) => parse(&said)?,
-                Next::Nothing => continue,
-                Next::Closed => return Err(client.closed()),
-            };
-            let Some(name) = &heard.name else { break };
-            let Some((nth, agent)) = waiting.remove(name) else { continue };
-            match heard.reply() {
-                Some(reply) if reply.run != self.lead.run.run => return Err(load::other_run(name, TTL)),
+            let Some((name, reply)) = self.next_reply(&mut client)? else { break };
+            let Some((nth, agent)) = waiting.remove(&name) else { continue };
+            match reply {
+                Some(reply) if reply.run != self.lead.run.run => return Err(load::other_run(&name, TTL)),
                 Some(Reply { cannot: Some(why), .. }) => self.silent.push(Silent { name: agent.name, why }),
                 Some(reply) => _ = taken.insert(nth, take(agent, reply)),
                 None => unanswered.push(agent),
@@ -249,7 +301,7 @@ impl<'a> Inquiry<'a> {
 fn publish_first(client: &mut Client, publishing: Publishing) -> Result<u64, Failure> {
     let end = Instant::now() + ROOM_WITHIN;
     loop {
-        let first = publish(client, Publishing { rumors: 1, ..publishing }, |_| Ok(()))?;
+        let first = publish(client, Publishing { rumors: 1, flat_out_ms: None, ..publishing }, |_| Ok(()))?;
         if first.published > 0 {
             return Ok(first.last);
         }
@@ -260,7 +312,7 @@ fn publish_first(client: &mut Client, publishing: Publishing) -> Result<u64, Fai
     }
 }
 
-/// Makes an agent publish. Calls `tell` for each report of its progress but the last, which it returns.
+/// Makes an agent publish. Calls `tell` for each report of its progress, and returns the last.
 ///
 /// # Errors
 /// The agent's refusal, or if it says nothing for too long.
@@ -276,9 +328,9 @@ fn publish(
             Next::Closed => return Err(client.closed()),
             Next::Nothing => return Err(client.silent()),
         };
+        tell(&told)?;
         if told.over {
             return Ok(told);
         }
-        tell(&told)?;
     }
 }

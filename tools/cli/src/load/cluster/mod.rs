@@ -1,55 +1,61 @@
-//! Measures how many rumors a running cluster can handle, on all its hosts. One agent publishes at a given rate. All
-//! others count what arrives and how old it is, and report at the end. This command merges their reports.
+//! Measures how many rumors a running cluster can handle, on all its hosts. One agent leads the test, and publishes alone
+//! or with others. All count what arrives and how old it is, and report at the end. This command merges their reports.
 //!
-//! The age of a rumor is the sum of two times. The publisher measures how late it published the rumor, and the
-//! receiving node estimates how long the rumor then travelled. So clocks of different hosts are never compared.
+//! Each payload has its scheduled time by the leader's clock. The other agents compare their clocks with that one, and
+//! report how wrong they can be.
 
 mod hosts;
 mod inquiry;
+mod intervals;
 mod listed;
 mod member;
+mod shares;
 
 use std::time::{Duration, Instant};
 
 use bruit_agent::protocol::Control;
 use bruit_agent::protocol::load::{Publishing, Tally};
-use bruit_agent::protocol::measuring::{Figures, counters};
+use bruit_agent::protocol::measuring::{Figures, Published, counters};
 use bruit_agent::protocol::view::Stat;
 use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::output;
+use bruit_agent::terminal::progress::Line;
 
 use super::Load;
 use super::report::{Measured, Outcome};
 use hosts::{Host, Overhead};
 use inquiry::Inquiry;
-use member::Silent;
+use intervals::{Interval, Intervals};
+use member::{Participant, Silent};
+use shares::Shares;
 
 pub use hosts::Hosts;
 pub use listed::Listed;
 
 /// Runs a load test in the cluster of the agent that `control` names, among all its agents or the `listed` ones.
-/// Meanwhile shows a progress line with this name.
+/// Meanwhile prints the intervals, or shows a progress line with this name.
 ///
 /// # Errors
 /// If another load test is running, or if no agent takes part.
 pub fn measure(load: &Load, control: &Control, listed: Option<Listed>, name: &str) -> Result<Outcome, Failure> {
-    let (rumors, is_listed) = (load.schedule().rumors, listed.is_some());
-    let publishing = Publishing { run: number(), rumors, rate: load.rate, size: load.size, class: load.class };
-    let mut inquiry = Inquiry::begin(control, listed, publishing, load.patience)?;
+    let (is_listed, [publishing, share]) = (listed.is_some(), shares::divided(load, number()));
+    let mut inquiry = Inquiry::begin(control, listed, publishing, load)?;
     let (others, allocated_before) = (inquiry.others()?, inquiry.allocations()?);
     let (idle, began) = (inquiry.stat()?, Instant::now());
     let ready = inquiry.prepare(others)?;
     check_answers(ready.len(), &inquiry.silent)?;
 
     let (before, start) = (inquiry.stat()?, Instant::now());
-    let published = inquiry.publish(publishing, name)?;
-    let published_in = start.elapsed();
+    let mut shares = Shares::begin(&mut inquiry, &ready, load, share)?;
+    let (of_leader, intervals) = publish(&mut inquiry, &mut shares, &ready, (load, publishing), name)?;
+    let (published, published_in) = (shares.with(&of_leader), start.elapsed());
     let (settled, reports) = (inquiry.settle()?, Instant::now());
 
-    let (own, counting) = (between(&before, &settled), ready.len());
-    let mut total = Tally { figures: own, ..Tally::default() };
-    let mut hosts = inquiry.report(ready, &published, |name, tally| {
+    let (leader, counting, mut total) = (inquiry.info.name.clone(), ready.len(), Tally::default());
+    let mut hosts = inquiry.report(ready, published.published, &of_leader, |name, tally| {
         total.merge(&tally);
-        Host::of_report(name, &tally, published.published)
+        let own = if name == leader { of_leader.published } else { shares.of(name).unwrap_or(0) };
+        Host::of_report(name, &tally, published.published - own)
     })?;
     let (after, end) = (inquiry.stat()?, Instant::now());
     let overhead = Overhead {
@@ -58,10 +64,17 @@ pub fn measure(load: &Load, control: &Control, listed: Option<Listed>, name: &st
     };
 
     // Agents that miss rumors go on with their repair until they report.
-    let have_all_arrived = hosts.iter().all(|host| host.delivered >= Some(published.published));
+    let have_all_arrived = hosts.iter().all(|host| host.failures() == 0);
     let elapsed = if have_all_arrived { published_in } else { (end - start).min(published_in + load.patience) };
     let dropped_out = counting - hosts.len();
-    hosts.insert(0, Host::of_publisher(&inquiry.info.name, &own));
+    if hosts.first().is_none_or(|first| first.name != leader) {
+        let own = between(&before, &settled);
+        total.figures = counters::sum(total.figures, own);
+        hosts.insert(0, Host::of_publisher(&leader, &own));
+    }
+    // An age is wrong by the errors of both its publisher and its reader.
+    let publishers = hosts.iter().filter(|host| shares.of(&host.name).is_some());
+    total.clock_error_us += publishers.filter_map(|host| host.clock_error_us).max().unwrap_or(0);
     let load = Load { nodes: hosts.len(), ..*load };
     let measured = Measured {
         agents: Some(hosts.iter().map(|host| host.name.clone()).collect()),
@@ -70,10 +83,33 @@ pub fn measure(load: &Load, control: &Control, listed: Option<Listed>, name: &st
         total,
         by_node: hosts.iter().skip(usize::from(is_listed)).map(|host| host.delivered.unwrap_or_default()).collect(),
         allocations: inquiry.allocations()?.zip(allocated_before).map(|(after, before)| after.saturating_sub(before)),
-        hosts: Some(Hosts { hosts, silent: inquiry.silent, overhead }),
+        hosts: Some(Hosts { hosts, silent: inquiry.silent, overhead, intervals }),
         dropped_out,
     };
     Ok(Outcome::new(&load, measured))
+}
+
+/// Makes the leader publish, and waits until all publishers have finished. Returns the leader's counts, and the intervals.
+fn publish(
+    inquiry: &mut Inquiry,
+    shares: &mut Shares,
+    ready: &[Participant],
+    (load, publishing): (&Load, Publishing),
+    name: &str,
+) -> Result<(Published, Vec<Interval>), Failure> {
+    let every = load.every.filter(|every| *every < load.duration);
+    let mut intervals = every.map(|every| Intervals::begin(every, ready, load.prints_intervals)).transpose()?;
+    let prints = intervals.is_some() && load.prints_intervals;
+    let (progress, start) = (if prints { Line::hidden() } else { Line::new(name) }, Instant::now());
+    let of_leader = inquiry.publish(publishing, |inquiry, told| {
+        progress.tell(start.elapsed().min(load.duration).as_secs() as u32, load.duration.as_secs() as u32);
+        intervals.as_mut().map_or(Ok(()), |intervals| intervals.follow(inquiry, shares, told))
+    })?;
+    shares.finish(inquiry)?;
+    if prints {
+        output::print("\n")?;
+    }
+    Ok((of_leader, intervals.map(|intervals| intervals.all).unwrap_or_default()))
 }
 
 /// Fails if agents were asked, but none has answered.

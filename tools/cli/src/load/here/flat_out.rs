@@ -38,19 +38,8 @@ pub fn publish(load: &Load, nodes: &Nodes, readers: &Readers, line: &Line) -> Pu
             std::thread::sleep(LOOK_EVERY);
             tell(line, readers.start.elapsed().as_millis() as u64, load.duration.as_millis() as u64);
         }
-        publishers.into_iter().fold(Published::default(), |all, one| sum(all, one.join().expect("it does not panic")))
+        publishers.into_iter().fold(Published::default(), |all, one| all.plus(one.join().expect("it does not panic")))
     })
-}
-
-/// Combines the results of two publishers.
-fn sum(one: Published, other: Published) -> Published {
-    Published {
-        published: one.published + other.published,
-        refused: one.refused + other.refused,
-        refused_because: one.refused_because.or(other.refused_because),
-        given_up: one.given_up + other.given_up,
-        ..Published::default()
-    }
 }
 
 /// Publishes at one node. `taken` counts the rumors of all publishers.

@@ -63,13 +63,13 @@ function tiles() {
   const middle = trips[trips.length >> 1], slowest = trips[trips.length - 1];
   const expected = counts.alive + counts.suspect + counts.dead + counts.unreachable;
   const arriving = messages.reduce((sum, kind) => sum + kind.per_s, 0);
-  const ages = messages.map(kind => kind.age_p99_us).filter(age => age != null);
+  const published = traffic.published_s + traffic.written_s;
   const dropped = drops.reduce((sum, reason) => sum + reason.total, 0);
   const ways = [`\u2191 ${bytes(traffic.sent_bytes_s)}`, `\u2193 ${bytes(traffic.received_bytes_s)}`];
   const all = [
     ["Members alive", `${count(counts.alive)} of ${count(expected)}`, counts.left ? `${count(counts.left)} left` : "", counts.alive],
     ["Round trip", middle ? micros(middle.rtt_us) : "\u2013", slowest ? `slowest ${micros(slowest.rtt_us)}, ${slowest.name}` : "", middle?.rtt_us ?? 0],
-    ["Messages", `${rate(arriving)}/s`, ages.length ? `99 % within ${micros(Math.max(...ages))}` : "none lately", arriving],
+    ["Messages", `${rate(published + arriving)}/s`, `\u2191\u00a0${rate(published)}/s \u2193\u00a0${rate(arriving)}/s`, published + arriving],
     ["Traffic", bytes(traffic.sent_bytes_s + traffic.received_bytes_s), ways.map(way => way.replaceAll(" ", "\u00a0")).join(" "), traffic.sent_bytes_s + traffic.received_bytes_s],
     ["Dropped", `${rate(traffic.dropped_datagrams_s)}/s`, `${count(dropped)} since the start`, traffic.dropped_datagrams_s],
   ];

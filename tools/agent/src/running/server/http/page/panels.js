@@ -1,9 +1,16 @@
-// The smaller panels: messages, conflicts, dropped datagrams, the log, and the limits.
+// The smaller panels: messages, rounds, conflicts, dropped datagrams, the log, and the limits.
 
 function side() {
   const names = { urgent: "Urgent rumors", normal: "Normal rumors", bulk: "Bulk rumors", changes: "Changes of keys" };
   list($("#messages tbody"), status.messages, m => m.kind, row("", "number", "number", "number"), (tr, m) =>
-    cells(tr, names[m.kind] ?? m.kind, rate(m.per_s), micros(m.age_p50_us), micros(m.age_p99_us)));
+    cells(tr, names[m.kind] ?? m.kind, rate(m.per_s), bound("~", m.age_p50_us), bound("~", m.age_p99_us)));
+  const { published_s, written_s } = status.traffic;
+  put($("#published"), `This agent publishes ${rate(published_s)} rumors and writes ${rate(written_s)} keys a second.`);
+
+  const { rounds } = status;
+  $("#rounds").hidden = !rounds;
+  list($("#rounds tbody"), rounds ? [rounds] : [], () => "rounds", row("", "number", "number", "number"), (tr, r) =>
+    cells(tr, `${Math.round(r.over_s)} s`, ...[r.p50_us, r.p99_us, r.max_us].map(us => bound("\u2264\u00a0", us))));
 
   $("#conflicts").hidden = !status.conflicts.length;
   list($("#conflicts tbody"), status.conflicts, key => key, row("mono wrap"), (tr, key) => cells(tr, key));

@@ -77,6 +77,8 @@ const count = n => n.toLocaleString("en");
 const rate = x => x === 0 ? "0" : x < 0.01 ? "< 0.01" : x >= 1000 ? count(Math.round(x)) : three(x);
 const bytes = n => n < 999.5 ? `${n.toFixed(0)} B/s` : n < 999500 ? `${three(n / 1e3)} kB/s` : `${three(n / 1e6)} MB/s`;
 const micros = us => us == null ? "\u2013" : us < 1e3 ? `${us} \u00b5s` : us < 999500 ? `${three(us / 1e3)} ms` : `${three(us / 1e6)} s`;
+// Shows the bound of a range of durations after a sign, without further digits.
+const bound = (sign, us) => us == null ? "\u2013" : sign + (us < 1e3 ? `${us} \u00b5s` : us < 1e6 ? `${us / 1e3} ms` : `${us / 1e6} s`);
 // Whole units are exact enough for people, and change rarely.
 const since = ms => ms == null ? "\u2013" : ms < 1e3 ? "< 1 s" : ms < 12e4 ? `${Math.floor(ms / 1e3)} s`
   : ms < 72e5 ? `${Math.floor(ms / 6e4)} min` : ms < 1728e5 ? `${Math.floor(ms / 36e5)} h` : `${Math.floor(ms / 864e5)} d`;
