@@ -3,7 +3,7 @@
 from statistics import median
 from typing import Any
 
-from .cells import duration, markdown, number, size
+from .cells import duration, markdown, number
 from .programs import Setup, say
 
 
@@ -11,41 +11,6 @@ def lab(setup: Setup, command: str) -> Any:
     """Runs `bruit-lab`, which fails if a count is not as promised."""
     say(f"    bruit-lab {command}")
     return setup.json("bruit-lab", "--unsealed", *command.split())
-
-
-def reactions(setup: Setup) -> str:
-    """Measures how soon all members know of a join, a crash, a rumor or the keys."""
-    rows = []
-
-    def row(title: str, command: str, spread: Any) -> None:
-        times = [duration(spread[figure] * 1e6) for figure in ("median", "max")]
-        rows.append([title, f"`{command}`", *times, str(spread["count"])])
-
-    for nodes in (64, 200):
-        command = f"storm --nodes {nodes}"
-        storm = lab(setup, f"{command} --watch 1 --runs {setup.runs(5)}")
-        row(f"{nodes} nodes join through one seed: all see all", command, storm["all_see_all_ms"])
-    kill = lab(setup, f"kill --runs {setup.runs(15)}")
-    row(f"one of {kill['nodes']} nodes crashes, and its kernel reports the port: all know", "kill", kill["all_know_ms"])
-    rumor = lab(setup, f"rumor --runs {setup.runs(5)}")
-    row(f"an urgent rumor: all of {rumor['nodes']} have it", "rumor", rumor["urgent"]["all_have_it_ms"])
-    row("a normal rumor, by gossip rounds alone", "rumor", rumor["rounds"]["all_have_it_ms"])
-    newcomer = lab(setup, f"newcomer --runs {setup.runs(3)}")
-    row(f"a new member holds all of {newcomer['keys']:,} keys", "newcomer", newcomer["held_ms"])
-    return markdown(["", "`bruit-lab`", "median", "slowest", "runs"], rows)
-
-
-def quiet(setup: Setup) -> str:
-    """Measures a quiet cluster whose nodes share threads."""
-    report = lab(setup, f"quiet --seconds {setup.seconds(8, 1):.0f}")
-    each = report["per_node_and_second"]
-    rows = [
-        ["processor time", duration(each["cpu_us"] * 1e3)],
-        ["the same for bare sockets that only ping and answer", duration(report["floor_cpu_us"] * 1e3)],
-        ["datagrams sent", number(each["datagrams_sent"])],
-        ["payload sent", size(each["payload_bytes_sent"])],
-    ]
-    return markdown([f"{report['nodes']} nodes on {report['loops']} threads", "for each node and second"], rows)
 
 
 def throughput(setup: Setup) -> str:

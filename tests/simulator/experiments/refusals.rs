@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bruit::{Profile, Span};
-use bruit_sim::experiment::{Progress, SetupError, churn, detect, false_death, lifeguard, loss, state, steady, storm};
+use bruit_sim::experiment::{Progress, SetupError, detect, lifeguard, loss, steady};
 
 #[test]
 fn too_short_watches_are_refused() {
@@ -14,13 +14,8 @@ fn too_short_watches_are_refused() {
         let quiet: Progress<'_> = &|_, _| ();
         let refused = [
             steady::run(&steady::Setup { watch, ..steady::Setup::new(Profile::Lan) }, quiet, &clock).err(),
-            false_death::run(&false_death::Setup { watch, ..false_death::Setup::new(Profile::Lan) }, quiet).err(),
-            churn::run(&churn::Setup { watch, ..churn::Setup::new(Profile::Lan) }, quiet).err(),
             loss::run(&loss::Setup { watch, ..loss::Setup::new(Profile::Lan) }, quiet).err(),
             lifeguard::run(&lifeguard::Setup { watch, ..lifeguard::Setup::new(Profile::Lan) }, quiet).err(),
-            storm::run(&storm::Setup { watch, ..storm::Setup::new(Profile::Lan) }, &|_| ()).err(),
-            state::in_step::run(&state::in_step::Setup { watch, ..Default::default() }, quiet, &clock).err(),
-            state::unrest::run(&state::unrest::Setup { watch, ..state::unrest::Setup::new(Profile::Lan) }, quiet).err(),
         ];
         for (experiment, error) in refused.into_iter().enumerate() {
             let error = error.unwrap_or_else(|| panic!("{experiment} played {watch:?}")).to_string();

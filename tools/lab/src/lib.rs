@@ -22,7 +22,6 @@
 #![forbid(unsafe_code)]
 
 mod agent;
-pub mod bare_sockets;
 pub mod burst;
 pub mod cluster;
 pub mod command;
@@ -38,7 +37,6 @@ pub mod network;
 mod process;
 mod race;
 pub mod report;
-pub mod rumor_spread;
 pub mod scenario;
 pub mod soak;
 pub mod usage;

@@ -5,11 +5,9 @@
 
 mod aggregate;
 mod all;
-mod churn;
 mod common;
 mod detect;
 mod document;
-mod false_death;
 mod fast_suspicion;
 mod heading;
 mod help_defaults;
@@ -17,7 +15,6 @@ mod join_storm;
 mod lifeguard;
 mod loss;
 mod machine;
-mod mass_restart;
 mod mongering;
 mod partition;
 pub mod picture;
@@ -25,13 +22,10 @@ mod rows;
 mod rumors;
 mod runner;
 mod spread;
-mod state;
 mod steady;
-mod storm;
 mod zones;
 
 use bruit_agent::terminal::failure::Failure;
-use bruit_agent::terminal::plot;
 
 /// Run an experiment with real nodes in virtual time, repeatable by its seed
 #[derive(Debug, clap::Args)]
@@ -50,19 +44,14 @@ enum Experiment {
     All(all::Args),
     Steady(steady::Args),
     JoinStorm(join_storm::Args),
-    MassRestart(mass_restart::Args),
-    Churn(churn::Args),
     Partition(partition::Args),
     Spread(spread::Args),
     Mongering(mongering::Args),
     Rumors(rumors::Args),
-    Storm(storm::Args),
-    State(state::Args),
     Aggregate(aggregate::Args),
     Detect(detect::Args),
     Loss(loss::Args),
     Lifeguard(lifeguard::Args),
-    FalseDeath(false_death::Args),
     FastSuspicion(fast_suspicion::Args),
     Zones(zones::Args),
 }
@@ -81,19 +70,14 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         Experiment::All(args) => all::run(args),
         Experiment::Steady(args) => steady::run(args),
         Experiment::JoinStorm(args) => run!(join_storm, args, |all| picture::join_storm(all).svg()),
-        Experiment::MassRestart(args) => run!(mass_restart, args, |all| picture::mass_restart(all).svg()),
-        Experiment::Churn(args) => run!(churn, args, |all| plot::stacked(&picture::churn(all))),
         Experiment::Partition(args) => run!(partition, args, |all| picture::partition(all).svg()),
         Experiment::Spread(args) => spread::run(args),
         Experiment::Mongering(args) => run!(mongering, args, |all| picture::residue(all).svg()),
         Experiment::Rumors(args) => run!(rumors, args, |all| picture::left_to_repair(all).svg()),
-        Experiment::Storm(args) => run!(storm, args, |all| picture::storm(all).svg()),
-        Experiment::State(args) => state::run(args),
         Experiment::Aggregate(args) => run!(aggregate, args, |all| picture::averaging(all).svg()),
         Experiment::Detect(args) => run!(detect, args, |all| picture::detection(all).svg()),
         Experiment::Loss(args) => run!(loss, args, |all| picture::group(all).svg()),
         Experiment::Lifeguard(args) => lifeguard::run(args),
-        Experiment::FalseDeath(args) => run!(false_death, args, |all| picture::false_deaths(all).svg()),
         Experiment::FastSuspicion(args) => fast_suspicion::run(args),
         Experiment::Zones(args) => zones::run(args),
     }

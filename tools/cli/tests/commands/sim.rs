@@ -80,9 +80,6 @@ fn rumor_experiments_account_for_every_delivery() {
     assert!(number(&doc, "/planned/all_ms/p50") > 0.0 && number(&doc, "/rows/0/copies_per_node/mean") > 0.9, "{doc}");
     let doc = sim(&["rumors", "--nodes", "20", "--runs", "3", "--class", "urgent", "--latency", "100us"]);
     assert_eq!((&doc["rows"][0]["rule"], number(&doc, "/rows/0/residue/max")), (&Value::Null, 0.0));
-    let doc = sim(&["storm", "--nodes", "12", "--rumors", "5", "--rate", "0"]);
-    let row = |key: &str| number(&doc, &format!("/rows/0/{key}"));
-    assert_eq!((row("delivered"), row("lost"), row("missing"), row("suspicions")), (660.0, 0.0, 0.0, 0.0), "{doc}");
     let out = bruit(&["sim", "rumors", "--rule", "blind-counter"], "");
     assert!(out.code == 2 && out.stderr.contains("feedback-counter-2"), "{out:?}");
 }
@@ -109,10 +106,8 @@ fn detect_and_loss_report_all_figures() {
 
 #[test]
 fn missing_events_have_no_figures() {
-    let cases: [(&[&str], &str, &str); 2] = [
-        (&["detect", "-n", "3", "--runs", "1", "--loss", "0.99"], "/all_detected_ms", "known to be dead by all"),
-        (&["churn", "-n", "10", "--loss", "0.95", "--rate", "5", "--watch", "1s"], "/rates/0/join_known_ms", "lags"),
-    ];
+    let cases: [(&[&str], &str, &str); 1] =
+        [(&["detect", "-n", "3", "--runs", "1", "--loss", "0.99"], "/all_detected_ms", "known to be dead by all")];
     for (args, path, name) in cases {
         let doc = sim(args);
         assert_eq!(number(&doc, &format!("{path}/count")), 0.0, "it happened after all: {doc}");
@@ -134,12 +129,6 @@ fn membership_experiments_report_all_figures() {
     for key in ["half_joined_ms", "all_joined_ms", "all_know_all_ms", "late_knows_all_ms", "late_known_by_all_ms"] {
         assert_eq!(number(&storm, &format!("/{key}/count")), 1.0, "{key}");
     }
-    let restart = play("mass-restart", &["--survivors", "2", "--pause", "5s"]);
-    assert_eq!((number(&restart, "/survivors"), number(&restart, "/unfinished")), (2.0, 0.0));
-    assert_eq!((number(&restart, "/false_deaths"), number(&restart, "/all_back_ms/count")), (0.0, 1.0));
-    let churn = play("churn", &["--rate", "2,4", "--watch", "3s"]);
-    assert_eq!((number(&churn, "/rates/1/rate"), number(&churn, "/ceiling")), (4.0, 4.0));
-    assert_eq!((number(&churn, "/rates/1/unknown"), number(&churn, "/rates/1/join_known_ms/count")), (0.0, 12.0));
     let cut = play("partition", &["--split", "30/70", "--held", "60s"]);
     assert_eq!((number(&cut, "/side_percent"), number(&cut, "/held_s")), (30.0, 60.0));
     assert_eq!((number(&cut, "/unfinished"), number(&cut, "/one_view_ms/count")), (0.0, 1.0));
@@ -171,18 +160,14 @@ fn assert_is_picture(path: &std::path::Path) {
 #[test]
 fn every_experiment_draws_a_picture() {
     let folder = scratch("sim-pictures");
-    let cases: [(&str, &[&str]); 14] = [
+    let cases: [(&str, &[&str]); 10] = [
         ("spread", &["--nodes", "20", "--runs", "2"]),
         ("mongering", &["--nodes", "50", "--runs", "2", "-k", "1,2"]),
         ("rumors", &["--nodes", "12", "--runs", "2", "--rule", "blind-counter-1,blind-counter-4"]),
-        ("storm", &["--nodes", "12", "--rumors", "3", "--watch", "1s"]),
         ("detect", &["--nodes", "6", "--runs", "2"]),
         ("loss", &["--nodes", "5", "--runs", "1"]),
         ("lifeguard", &["--nodes", "8", "--starved", "1", "--pause", "2s", "--interval", "1s"]),
-        ("false-death", &["--nodes", "6", "--watch", "10s"]),
         ("join-storm", &["--nodes", "12", "--runs", "2"]),
-        ("mass-restart", &["--nodes", "12", "--runs", "2"]),
-        ("churn", &["--nodes", "12", "--rate", "2,4", "--watch", "2s"]),
         ("partition", &["--nodes", "12", "--runs", "2", "--held", "60s"]),
         ("steady", &["--sizes", "4,8", "--watch", "5s"]),
         ("steady", &["--nodes", "4", "--watch", "5s"]),
@@ -211,11 +196,10 @@ fn every_experiment_draws_a_picture() {
 #[cfg(target_os = "linux")]
 #[test]
 fn full_disk_preserves_the_figures() {
-    let cases: [(&str, &[&str]); 5] = [
+    let cases: [(&str, &[&str]); 4] = [
         ("detect", &["--nodes", "6", "--runs", "2"]),
         ("spread", &["--nodes", "20", "--runs", "2"]),
         ("steady", &["--nodes", "4", "--watch", "5s"]),
-        ("mass-restart", &["--nodes", "12", "--runs", "1"]),
         ("lifeguard", &["--nodes", "8", "--starved", "1", "--pause", "2s", "--interval", "1s"]),
     ];
     for (name, args) in cases {
@@ -241,7 +225,7 @@ fn oversized_clusters_are_refused_early() {
 
 #[test]
 fn tables_show_inputs_and_trace_hash() {
-    let cases: [(&str, &[&str], &str); 7] = [
+    let cases: [(&str, &[&str], &str); 5] = [
         ("detect", &["--nodes", "6", "--runs", "2"], "6 nodes, loss 0 %, 2 runs from seed 1"),
         (
             "spread",
@@ -255,8 +239,6 @@ fn tables_show_inputs_and_trace_hash() {
         ),
         ("mongering", &["--nodes", "50", "--runs", "2", "-k", "1,2"], "50 nodes, loss 0 %, 2 runs from seed 1"),
         ("aggregate", &["--nodes", "20", "--runs", "1"], "20 nodes, 0 % crash, 40 rounds, 1 run from seed 1"),
-        ("false-death", &["--nodes", "6", "--watch", "5s"], "6 nodes, watched 5s at each loss, 1 run from seed 1"),
-        ("state", &["repair", "--owners", "3", "--differ", "1", "--runs", "1"], "repair, 3 owners, 1 run from seed 1"),
     ];
     for (name, args, played) in cases {
         let out = bruit(&[&["sim", name], args].concat(), "");
@@ -282,7 +264,8 @@ fn out_of_range_times_have_units() {
 fn logarithmic_pictures_show_zero() {
     let picture = scratch("sim-none").join("x.svg");
     let path = picture.to_str().expect("a plain path");
-    sim(&["false-death", "--nodes", "6", "--watch", "10s", "--loss", "0", "--svg", path]);
+    let rules = "blind-counter-1,blind-counter-2,blind-counter-4";
+    sim(&["rumors", "--nodes", "6", "--runs", "2", "--rule", rules, "--svg", path]);
     let svg = std::fs::read_to_string(&picture).expect("a picture");
     assert!(svg.contains(">0</text>") && svg.matches("<circle ").count() >= 3, "{svg}");
 }
@@ -321,7 +304,7 @@ fn partial_runs_preserve_other_sections() {
 fn sim_all_checks_arguments_first() {
     let out = bruit(&["sim", "all", "--out", "x", "--only", "lose"], "");
     assert_eq!(out.code, 2, "{out:?}");
-    for name in ["spread", "mongering", "tradeoff", "mass-restart", "steady"] {
+    for name in ["spread", "mongering", "partition", "steady"] {
         assert!(out.stderr.contains(name), "{name}: {}", out.stderr);
     }
     assert_eq!(bruit(&["sim", "all"], "").code, 2, "neither a folder nor --json");
@@ -335,19 +318,13 @@ fn sim_all_checks_arguments_first() {
 fn invalid_arguments_exit_with_2() {
     let watch = "watch in s is 0; it may be 0.001 to 2678400";
     let runs = "runs is 0; it may be 1 to 1000000";
-    let cases: [(&[&str], &str); 17] = [
+    let cases: [(&[&str], &str); 11] = [
         (&["detect", "-n", "5", "--runs", "0"], runs),
         (&["mongering", "-n", "50", "--runs", "0"], runs),
-        (&["state", "repair", "--runs", "0"], runs),
-        (&["state", "in-step", "--runs", "0"], runs),
-        (&["state", "newcomer", "--runs", "0"], runs),
         (&["partition", "-n", "10", "--split", "1/99"], "one side of the split would have no node"),
         (&["aggregate", "--rounds", "0"], "rounds is 0; it may be 1 to 10000"),
         (&["spread", "-n", "10", "--runs", "0"], runs),
         (&["steady", "-n", "5", "--watch", "0"], watch),
-        (&["false-death", "-n", "5", "--watch", "0s"], watch),
-        (&["churn", "-n", "10", "--watch", "0"], watch),
-        (&["storm", "-n", "10", "--watch", "0"], watch),
         (&["spread", "--eager"], "forwarding at first receipt needs no rounds; choose event timing"),
         (
             &["spread", "--timing", "event", "--mode", "pull", "--eager"],
@@ -362,11 +339,8 @@ fn invalid_arguments_exit_with_2() {
         assert!(out.code == 2 && out.stderr.contains(said), "{args:?}: {out:?}");
     }
     // Values in lists are checked as well, before any run starts.
-    let lists: [&[&str]; 3] = [
-        &["steady", "--sizes", "10,0", "--watch", "2s"],
-        &["spread", "--sizes", "10,0", "--runs", "2"],
-        &["churn", "-n", "10", "--rate", "1,0", "--watch", "2s"],
-    ];
+    let lists: [&[&str]; 2] =
+        [&["steady", "--sizes", "10,0", "--watch", "2s"], &["spread", "--sizes", "10,0", "--runs", "2"]];
     for args in lists {
         let out = bruit(&[&["sim"], args].concat(), "");
         let errors: Vec<_> = out.stderr.lines().collect();
@@ -399,22 +373,12 @@ fn lifeguard_includes_published_figures() {
 }
 
 #[test]
-fn false_death_has_a_row_per_loss() {
-    let doc = sim(&["false-death", "--nodes", "12", "--watch", "30s"]);
-    let losses: Vec<_> = doc["rows"].as_array().expect("a list").iter().map(|row| number(row, "/loss")).collect();
-    assert_eq!(losses, [0.0, 0.1, 0.2, 0.3]);
-    assert!((110.0..=120.0).contains(&number(&doc, "/rows/0/bytes_per_node_s/mean")), "{doc}");
-    let one = sim(&["false-death", "--nodes", "12", "--watch", "30s", "--loss", "0.2"]);
-    assert_eq!(doc["rows"][2], one["rows"][0], "each loss is played from the same seeds");
-}
-
-#[test]
 fn protocol_parameters_can_be_set() {
-    let churn = |more: &[&str]| sim(&[&["churn", "--nodes", "40", "--rate", "4", "--watch", "3s"], more].concat());
-    let bytes = |doc: &Value| number(doc, "/rates/0/bytes_per_node_s");
-    let (as_it_is, less) = (churn(&[]), churn(&["--set", "fanout=2", "--set", "one_miss_in=1"]));
+    let steady = |more: &[&str]| sim(&[&["steady", "--nodes", "10", "--watch", "20s"], more].concat());
+    let bytes = |doc: &Value| number(doc, "/bytes_per_node_s/mean");
+    let (as_it_is, less) = (steady(&[]), steady(&["--set", "probe_interval=2s"]));
     assert!(bytes(&less) < bytes(&as_it_is) * 0.9, "{} < {}", bytes(&less), bytes(&as_it_is));
-    let usage = |set: &str| bruit(&["sim", "churn", "--set", set], "");
+    let usage = |set: &str| bruit(&["sim", "steady", "--set", set], "");
     for (set, told) in
         [("fanuot=2", "the nearest is `fanout`"), ("fanout=two", "protocol.fanout"), ("fanout=99", "fanout")]
     {

@@ -22,9 +22,6 @@ use crate::process::Process;
 use crate::views::{ViewChange, ViewReport};
 use crate::{encryption, interrupt};
 
-/// A restarted agent gets the addresses of up to this many running agents, and joins the cluster through them.
-const SEEDS: usize = 3;
-
 /// The program and the parameters of all agents.
 #[derive(Clone, Debug)]
 pub struct Setup {
@@ -235,22 +232,5 @@ impl Cluster for Agents {
         let answer = self.request(member, "members")?;
         let one = |m: &Value| Some((super::member(m["name"].as_str()?)?, state(m["state"].as_str()?)?));
         Ok(answer["members"].as_array().into_iter().flatten().filter_map(one).collect())
-    }
-
-    fn probes(&mut self, member: usize) -> Result<u64, Failure> {
-        let probes = self.request(member, "stat")?["counters"]["probes"].as_u64();
-        probes.ok_or_else(|| Failure::because(format_args!("{} reports no counter `probes`", name(member))))
-    }
-
-    fn crash(&mut self, member: usize) -> Result<(), Failure> {
-        self.agent(member)?;
-        self.agents[member] = None;
-        Ok(())
-    }
-
-    fn restart(&mut self, member: usize) -> Result<(), Failure> {
-        let seeds: Vec<String> = self.agents.iter().flatten().map(|agent| agent.addr.clone()).take(SEEDS).collect();
-        self.agents[member] = Some(self.spawn(member, &seeds)?);
-        Ok(())
     }
 }

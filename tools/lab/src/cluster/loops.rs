@@ -1,8 +1,5 @@
 //! Runs many nodes in this process, with real sockets, in this or in other network namespaces. Each event loop has its
 //! own thread, and runs one or several nodes.
-//!
-//! A crash is simulated by ending the loop, which closes its socket without any message. To the other nodes, this looks
-//! like a process that was killed by SIGKILL.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -14,7 +11,7 @@ use bruit::{Config, Event, Limits, MemberRef, Name, Params};
 use bruit_agent::nodes::{LOOPBACK, Nodes, Prepared, Setup};
 use bruit_agent::terminal::failure::Failure;
 
-use super::{Cluster, LABEL, PREFIX, member, name};
+use super::{Cluster, LABEL, member, name};
 use crate::views::{ViewChange, ViewReport};
 use crate::{encryption, network};
 
@@ -53,7 +50,6 @@ impl Location {
 pub struct Loops {
     locations: Vec<Location>,
     nodes: Nodes,
-    began: Instant,
 }
 
 impl Loops {
@@ -73,25 +69,7 @@ impl Loops {
     /// If a node does not start.
     pub fn start_sharing(config: &Config, locations: Vec<Location>, loops: usize) -> Result<Self, Failure> {
         let members = u32::try_from(locations.len()).map_err(Failure::doing("counting the members"))?;
-        Self::start_with(config, &Self::limits(members), locations, loops)
-    }
-
-    /// Returns the default sizes of a node's tables and queues in a cluster of `members` nodes.
-    #[must_use]
-    pub fn limits(members: u32) -> Limits {
-        Limits::for_members(members + SPARE)
-    }
-
-    /// Like [`Loops::start_sharing`], but with the given sizes of each node's tables and queues.
-    ///
-    /// # Errors
-    /// If a node does not start.
-    pub fn start_with(
-        config: &Config,
-        limits: &Limits,
-        locations: Vec<Location>,
-        loops: usize,
-    ) -> Result<Self, Failure> {
+        let limits = &Limits::for_members(members + SPARE);
         let mut nodes = Nodes::new(Setup {
             cluster: LABEL,
             tags: &[],
@@ -106,13 +84,7 @@ impl Loops {
             location.enter(|| nodes.prepare(name, location.bind, &mut prepared[member % loops]))?;
         }
         nodes.run(prepared.into_iter().flatten()).map_err(Failure::because)?;
-        Ok(Self { locations, nodes, began: Instant::now() })
-    }
-
-    /// Returns the time at which all nodes had been started.
-    #[must_use]
-    pub const fn began(&self) -> Instant {
-        self.began
+        Ok(Self { locations, nodes })
     }
 
     /// Returns the handles of the running nodes.
@@ -120,27 +92,9 @@ impl Loops {
         self.nodes.iter()
     }
 
-    /// Returns the beginning of the names of all threads that run event loops.
-    #[must_use]
-    pub const fn thread_prefix() -> &'static str {
-        PREFIX
-    }
-
-    /// Returns the sum of one counter over all running nodes.
-    #[must_use]
-    pub fn sum(&self, counter: &str) -> u64 {
-        self.handles().map(|handle| count(handle, counter)).sum()
-    }
-
     fn handle(&self, member: usize) -> Result<&Handle, Failure> {
         self.nodes.get(member).ok_or_else(|| Failure::because(format_args!("{} does not run", name(member))))
     }
-}
-
-/// Returns the value of a node's counter.
-fn count(handle: &Handle, counter: &str) -> u64 {
-    let stats = handle.stats();
-    stats.counters.iter().chain(&stats.io).find(|(name, _)| *name == counter).map_or(0, |(_, n)| *n)
 }
 
 /// Runs an event loop on this thread until the loop ends, and counts its allocations.
@@ -167,21 +121,6 @@ impl Cluster for Loops {
     fn member_table(&mut self, member: usize) -> Result<Vec<(usize, State)>, Failure> {
         let members = self.handle(member)?.members();
         Ok(members.iter().filter_map(|m| Some((super::member(m.name.as_str())?, m.state))).collect())
-    }
-
-    fn probes(&mut self, member: usize) -> Result<u64, Failure> {
-        Ok(count(self.handle(member)?, "probes"))
-    }
-
-    fn crash(&mut self, member: usize) -> Result<(), Failure> {
-        self.handle(member)?;
-        self.nodes.end(member);
-        Ok(())
-    }
-
-    fn restart(&mut self, member: usize) -> Result<(), Failure> {
-        let location = &self.locations[member];
-        location.enter(|| self.nodes.restart(member, location.bind))
     }
 }
 

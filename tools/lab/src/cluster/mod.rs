@@ -1,4 +1,4 @@
-//! The clusters that are measured. Their members are numbered, can be crashed and restarted, and report how they see
+//! The clusters that are measured. Their members are numbered, and report how they see
 //! each other. Each member is either an event loop in this process or a separate agent process.
 
 pub mod agents;
@@ -24,7 +24,7 @@ pub(crate) fn member(name: &str) -> Option<usize> {
     name.strip_prefix(PREFIX)?.parse().ok()
 }
 
-/// A cluster whose members are numbered from 0. All of them have been started, but some may have crashed since.
+/// A cluster whose members are numbered from 0.
 pub trait Cluster {
     /// Returns how many members there are, running or not.
     fn members(&self) -> usize;
@@ -38,22 +38,4 @@ pub trait Cluster {
     /// # Errors
     /// If the member does not answer.
     fn member_table(&mut self, member: usize) -> Result<Vec<(usize, State)>, Failure>;
-
-    /// Returns the number of probes that a running member has begun.
-    ///
-    /// # Errors
-    /// If the member does not answer.
-    fn probes(&mut self, member: usize) -> Result<u64, Failure>;
-
-    /// Ends a member at once, without any message to the others.
-    ///
-    /// # Errors
-    /// If the member cannot be ended.
-    fn crash(&mut self, member: usize) -> Result<(), Failure>;
-
-    /// Starts a member again under its old name. The member joins through other running members.
-    ///
-    /// # Errors
-    /// If the member does not start.
-    fn restart(&mut self, member: usize) -> Result<(), Failure>;
 }

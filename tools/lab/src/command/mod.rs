@@ -1,17 +1,11 @@
-//! The measurements of `bruit-lab`, such as the time until all members know of a crash. Each has its own file here.
+//! The measurements of `bruit-lab`, such as the race against other systems. Each has its own file here.
 
 mod hosts;
-mod kill;
-mod newcomer;
-mod one_by_one;
-mod quiet;
 mod race;
 mod receive;
 mod restart;
-mod rumor;
 pub mod scrape;
 mod soak;
-mod storm;
 pub mod strangers;
 mod suspect;
 pub mod swarm;
@@ -34,25 +28,15 @@ const JOIN_WITHIN: Duration = Duration::from_secs(120);
 /// The measurements.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Measure a quiet cluster in one process: CPU, datagrams, bytes and allocations per node and second
-    Quiet(quiet::Args),
-    /// Let all nodes join through one seed at once, in one process: time until all see all, and errors meanwhile
-    Storm(storm::Args),
-    /// Kill a member: time until all others know of its death, and false deaths
-    Kill(kill::Args),
     /// Run agents with fast suspicion: their processor time and false suspicions, and time until all suspect a stopped one
     Suspect(suspect::Args),
     /// Run a load test among hosts in network namespaces (needs root), with loss and delay: ages, losses and bytes
     Hosts(hosts::Args),
-    /// Publish rumors in one process: time until all members have each, by eager push and by gossip rounds alone
-    Rumor(rumor::Args),
     /// Run bruit beside Serf, NATS, Zenoh, foca and chitchat, and write the tables that compare them
     Race(race::Args),
     /// Send one node many rumors: the processor time that it takes to receive them, with one event loop and with
     /// several
     Receive(receive::Args),
-    /// Let a node without any state join a cluster with many keys: time until it holds all of them, and bytes
-    Newcomer(newcomer::Args),
     /// Restart an agent in a cluster with many keys, with and without a data folder: time until it is ready, and memory
     Restart(restart::Args),
     /// Run agents under random use and random faults for a long time, and check rumors, deaths, agreement and memory
@@ -77,15 +61,10 @@ impl Command {
             Self::Soak(_) if !encryption::is_on() => {
                 Err(Failure::because("`soak` always encrypts").advise("leave out --unsealed"))
             }
-            Self::Quiet(args) => quiet::run(&args),
-            Self::Storm(args) => storm::run(&args),
-            Self::Kill(args) => kill::run(&args),
             Self::Suspect(args) => suspect::run(&args),
             Self::Hosts(args) => hosts::run(&args),
-            Self::Rumor(args) => rumor::run(&args),
             Self::Race(args) => race::run(&args),
             Self::Receive(args) => receive::run(&args),
-            Self::Newcomer(args) => newcomer::run(&args),
             Self::Restart(args) => restart::run(&args),
             Self::Soak(args) => soak::run(&args),
             Self::Scrape(args) => scrape::run(&args),
@@ -107,12 +86,6 @@ fn nodes() -> RangedU64ValueParser<usize> {
 /// Returns a parser for a number of event loops.
 fn loops() -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(1..=1_000)
-}
-
-/// Returns the number of event loops that the user asked for, or else `otherwise`. There are never more event loops
-/// than nodes.
-fn loops_or(asked: Option<usize>, otherwise: usize, nodes: usize) -> usize {
-    asked.unwrap_or(otherwise).min(nodes)
 }
 
 /// Returns a parser for a number of runs.

@@ -13,57 +13,6 @@ fn lab(args: &[&str]) -> Value {
 }
 
 #[test]
-fn quiet_clusters_do_not_allocate() {
-    let document = lab(&["quiet", "--nodes", "3", "--seconds", "1", "--profile", "local"]);
-    assert_eq!(document["allocations"], 0, "{document}");
-    assert!(document["per_node_and_second"]["datagrams_sent"].as_f64() > Some(0.0), "{document}");
-}
-
-#[test]
-fn clusters_are_encrypted() {
-    let document = lab(&["quiet", "--nodes", "2", "--seconds", "1", "--profile", "local"]);
-    assert_eq!((&document["encrypted"], &document["allocations"]), (&true.into(), &0.into()), "{document}");
-}
-
-#[test]
-fn simultaneous_joins_converge_on_one_core() {
-    let document = lab(&["storm", "--nodes", "5", "--runs", "2", "--watch", "1", "--pin"]);
-    assert_eq!(document["all_see_all_ms"]["count"], 2, "{document}");
-}
-
-#[test]
-fn crashed_nodes_are_detected_and_return() {
-    let crash = |evidence: &[&str]| {
-        let document = lab(&[&["kill", "--nodes", "5", "--runs", "1", "--profile", "local"], evidence].concat());
-        assert_eq!(document["all_know_ms"]["count"], 1, "{document}");
-        assert_eq!(document["back_ms"]["count"], 1, "{document}");
-    };
-    // Run both measurements at once, since they spend nearly all of their time waiting.
-    std::thread::scope(|scope| {
-        scope.spawn(|| crash(&["--no-evidence"]));
-        crash(&[]);
-    });
-}
-
-#[test]
-fn newcomers_receive_the_whole_state() {
-    let document = lab(&["newcomer", "--nodes", "4", "--keys", "50", "--runs", "2", "--profile", "local"]);
-    assert_eq!((document["keys"].as_u64(), document["state_bytes"].as_u64()), (Some(150), Some(150 * 72)));
-    let runs = document["runs"].as_array().expect("a list");
-    assert_eq!(runs.len(), 2);
-    assert!(runs.iter().all(|run| run["held_ms"].is_f64() && run["bytes"].as_u64() > Some(150 * 72)), "{runs:?}");
-}
-
-#[test]
-fn rumors_reach_all_nodes() {
-    let document = lab(&["rumor", "--nodes", "5", "--runs", "2", "--profile", "local"]);
-    for class in ["urgent", "rounds"] {
-        assert_eq!(document[class]["all_have_it_ms"]["count"], 2, "{document}");
-        assert!(document[class]["copies_per_node"].as_f64() >= Some(1.0), "{document}");
-    }
-}
-
-#[test]
 fn one_and_two_event_loops_receive_everything() {
     let document = lab(&["receive", "--rate", "20000", "--publishers", "16", "--seconds", "1"]);
     let runs = document["runs"].as_array().expect("a list");

@@ -16,12 +16,7 @@ pub(super) struct FalseDeathCount {
     pub false_deaths: u64,
 }
 
-impl FalseDeathCount {
-    /// Returns the boot id of the process that runs on a host; `None` if it is down.
-    pub fn process_on(&self, host: HostId) -> Option<BootId> {
-        self.by_host.get(host.index()).copied().flatten()
-    }
-}
+impl FalseDeathCount {}
 
 impl Observer for FalseDeathCount {
     fn started(&mut self, _: Instant, host: HostId, node: &Node) {

@@ -5,26 +5,20 @@
 //! results, and computes a hash that shows whether two executions were identical.
 
 pub mod aggregate;
-pub mod churn;
 pub mod detect;
 mod distribution;
-pub mod false_death;
 mod false_death_count;
 pub mod fast_suspicion;
 pub mod join_storm;
-mod known_changes;
 pub mod lifeguard;
 pub mod loss;
-pub mod mass_restart;
 pub mod mongering;
 pub mod partition;
 mod quiet_cluster;
 pub mod rumors;
 mod runs;
 pub mod spread;
-pub mod state;
 pub mod steady;
-pub mod storm;
 pub mod stream;
 mod swim;
 mod timeline;

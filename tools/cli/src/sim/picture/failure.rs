@@ -1,10 +1,10 @@
 //! Plots about crashes, and about living members that are declared dead.
 
 use bruit_agent::terminal::plot::{Plot, Style, plot, series};
+use bruit_sim::experiment::lifeguard as blocks;
 use bruit_sim::experiment::loss::SAMPLE_EVERY;
-use bruit_sim::experiment::{false_death as losses, lifeguard as blocks};
 
-use crate::sim::{detect, false_death, lifeguard, loss};
+use crate::sim::{detect, lifeguard, loss};
 
 /// Draws the share of crashes that have been noticed, by the time since the crash. For comparison, also draws the
 /// exponential distribution of the time until SWIM first pings a crashed member.
@@ -71,30 +71,4 @@ pub fn latency(lifeguard::Results { setup, report }: &lifeguard::Results) -> Plo
     let all = report.rows.iter().map(dot).collect();
     let title = format!("{} members, some of which are blocked repeatedly", setup.base.nodes);
     Plot { log_x: true, ..plot(title, "false positives".to_owned(), "seconds until the first detection, p50", all) }
-}
-
-/// Draws how many living members are suspected and declared dead, by the share of lost datagrams.
-pub fn false_deaths(false_death::Results { setup, report }: &false_death::Results) -> Plot {
-    let curve = |name: &str, of: fn(&losses::Row) -> f64| {
-        let points = report.rows.iter().map(|row| (f64::from(row.loss_permille) / 10.0, of(row))).collect();
-        series(name, points, Style::Dots)
-    };
-    let all = vec![
-        curve("declared dead", |row| row.verdicts.mean),
-        curve("suspected by own probe", |row| row.accusations.mean),
-        curve("suspected", |row| row.suspicions.mean),
-    ];
-    let title =
-        format!("false alarms among {} living members in {} s", setup.base.nodes, setup.watch.as_millis() / 1_000);
-    Plot { log_y: true, ..plot(title, "lost datagrams (%)".to_owned(), "events, summed over all nodes", all) }
-}
-
-/// Draws how often a living member is declared dead, by the time until all members know of a crash. There is one curve
-/// for each probe interval. `ours` is the point of the default parameters, which gets a ring.
-pub fn tradeoff(curves: &[(String, Vec<(f64, f64)>)], ours: Vec<(f64, f64)>) -> Plot {
-    let curves = curves.iter().map(|(name, dots)| series(name, dots.clone(), Style::Dots));
-    let all = curves.chain([series("profile lan", ours, Style::Ring)]).collect();
-    let title = "speed of detection against false deaths at 40 % loss".to_owned();
-    let x = "seconds until all nodes know of a crash, p50".to_owned();
-    Plot { log_y: true, ..plot(title, x, "false deaths, summed over all nodes", all) }
 }

@@ -7,19 +7,17 @@ mod membership;
 mod mongering;
 mod rumors;
 mod spread;
-mod state;
 mod steady;
 
 use bruit_agent::terminal::plot::{Series, Style, series};
 use bruit_sim::experiment::Moment;
 
 pub use aggregate::averaging;
-pub use failure::{detection, false_deaths, false_positives, group, latency, tradeoff};
-pub use membership::{churn, join_storm, mass_restart, partition};
+pub use failure::{detection, false_positives, group, latency};
+pub use membership::{join_storm, partition};
 pub use mongering::residue;
-pub use rumors::{left_to_repair, storm};
+pub use rumors::left_to_repair;
 pub use spread::{by_size, coverage};
-pub use state::repair;
 pub use steady::{idle_bytes, idle_work};
 
 /// Returns the curve of a figure over time, in seconds. Its band shows the lowest and the highest value of all runs.

@@ -1,13 +1,10 @@
-//! Plots about published rumors: how many nodes are not reached by gossip, and how rumors are delivered if all nodes
-//! publish at once.
+//! The plot about published rumors: how many nodes are not reached by gossip.
 
 use bruit_agent::config::Setting;
 use bruit_agent::terminal::plot::{Plot, Style, plot, series};
 use bruit_sim::experiment::rumors::Row;
 
-use super::over_time;
 use crate::sim::rumors::Results;
-use crate::sim::storm;
 
 /// Draws the share of nodes that gossip does not reach, against the number of copies sent. These nodes get the rumor
 /// later by anti-entropy. There is one curve for each kind of stop rule, with one dot for each value of its parameter
@@ -27,13 +24,4 @@ pub fn left_to_repair(Results { setup, report, .. }: &Results) -> Plot {
     let title = format!("one rumor in gossip rounds, {} nodes, loss {loss} %", setup.base.nodes);
     let (x, y) = ("copies sent per node", "share of nodes that gossip misses");
     Plot { log_y: true, ..plot(title, x.to_owned(), y, curves) }
-}
-
-/// Draws the share of the rumors that have been delivered, over time.
-pub fn storm(storm::Results { setup, report }: &storm::Results) -> Plot {
-    let published = report.rows.iter().filter(|row| row.part.publishes());
-    let all = published.map(|row| over_time(row.part.name(), &row.course, 100.0)).collect();
-    let title = format!("{} nodes publish {} rumors each at once", setup.base.nodes, setup.rumors);
-    // Use a logarithmic axis, because nearly everything happens in the first of many seconds.
-    Plot { log_x: true, ..plot(title, "seconds since the publication".to_owned(), "rumors delivered (%)", all) }
 }

@@ -3,10 +3,9 @@
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::three_digits;
 
-use super::{grouped, millis, size};
+use super::{grouped, millis};
 use crate::sim::all::section::Section;
-use crate::sim::heading::percent;
-use crate::sim::{detect, false_death, loss, picture};
+use crate::sim::{detect, loss, picture};
 
 /// The commands that measure how soon a crash is noticed, one for each cluster size. Only the last one gets a plot.
 const CRASHES: [&str; 3] = ["detect --nodes 10", "detect --nodes 100", "detect --nodes 1000 --runs 60"];
@@ -63,21 +62,4 @@ const fn description(row: bruit_sim::experiment::loss::Row) -> &'static str {
         Row::Suspicion => "suspicion for nine periods, and infection",
         Row::Bruit => "bruit as it is",
     }
-}
-
-/// Runs the experiments on living members that are declared dead.
-pub fn false_death(section: &mut Section) -> Result<(), Failure> {
-    let small = section.run("false-death --nodes 100", false_death::simulate, false_death::document)?;
-    let large = section.run("false-death --nodes 1000", false_death::simulate, false_death::document)?;
-    let of = |row: &bruit_sim::experiment::false_death::Row| {
-        let count = |n: f64| grouped(n.round() as u64);
-        [count(row.verdicts.mean), count(row.accusations.mean), size(row.bytes_per_node_s.mean)]
-    };
-    let rows = small.report.rows.iter().zip(&large.report.rows).map(|(small, large)| {
-        let loss = percent(small.loss_permille);
-        [loss].into_iter().chain(of(small)).chain(of(large)).collect()
-    });
-    section.rows("rows", rows);
-    section.picture("false-death.svg", picture::false_deaths(&large).svg());
-    Ok(())
 }

@@ -8,9 +8,7 @@ mod membership;
 mod mongering;
 mod rumors;
 mod spread;
-mod state;
 mod steady;
-mod tradeoff;
 mod zones;
 
 use bruit_agent::terminal::failure::Failure;
@@ -23,21 +21,15 @@ use crate::sim::rows::{millis, size, time};
 pub type FillSection = fn(&mut Section) -> Result<(), Failure>;
 
 /// All sections of `docs/experiments.md` in their order, each with its name and the function that runs its experiments.
-pub const SECTIONS: [(&str, FillSection); 17] = [
+pub const SECTIONS: [(&str, FillSection); 11] = [
     ("spread", spread::fill),
     ("mongering", mongering::fill),
     ("rumors", rumors::fill),
-    ("storm", rumors::storm),
-    ("state", state::fill),
     ("aggregate", aggregate::fill),
     ("detect", failure::detect),
     ("loss", failure::loss),
     ("lifeguard", lifeguard::fill),
-    ("false-death", failure::false_death),
-    ("tradeoff", tradeoff::fill),
     ("join-storm", membership::join_storm),
-    ("mass-restart", membership::mass_restart),
-    ("churn", membership::churn),
     ("partition", membership::partition),
     ("zones", zones::fill),
     ("steady", steady::fill),

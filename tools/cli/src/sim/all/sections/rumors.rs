@@ -1,5 +1,4 @@
-//! Fills two sections of `docs/experiments.md` about rumors. In the first one, a single rumor is published at a time.
-//! In the other one, all nodes publish at once.
+//! Fills the section of `docs/experiments.md` about rumors.
 
 use bruit::Class;
 use bruit_agent::config::Setting;
@@ -11,9 +10,8 @@ use bruit_sim::experiment::rumors::Row;
 use super::{grouped, millis, size};
 use crate::sim::all::section::Section;
 use crate::sim::mongering::small;
-use crate::sim::rows::time;
+use crate::sim::picture;
 use crate::sim::rumors::{Results, document, rule_of, simulate};
-use crate::sim::{picture, storm};
 
 /// The stop rules to compare. A stop rule says when a node stops sending a rumor.
 const RULES: &str = "feedback-counter-1,feedback-counter-2,feedback-counter-3,feedback-coin-2,blind-counter-4,blind-counter-6,\
@@ -137,33 +135,4 @@ fn at_once(of: &Results, row: &Row) -> Vec<String> {
     let times = [row.nearly_ms.p99, row.all_ms.p50, row.all_ms.p99, row.all_ms.max].map(millis);
     let figures = [small(row.residue.mean), three_digits(row.copies.mean)];
     cluster(of).into_iter().chain(figures).chain(times).chain(planned.map(millis)).collect()
-}
-
-/// Runs the experiment in which all nodes publish at once. The cluster has only 200 nodes, because the simulation of a
-/// larger one would take too long.
-pub fn storm(section: &mut Section) -> Result<(), Failure> {
-    let all = section.run("storm -n 200 --rate 10 --watch 5s", storm::simulate, storm::document)?;
-    section.picture("storm.svg", picture::storm(&all).svg());
-    let row = |row: &bruit_sim::experiment::storm::Row| {
-        let [joined, left] = row.known_ms;
-        vec![
-            row.part.name().to_owned(),
-            grouped(row.delivered),
-            grouped(row.lost),
-            time(row.over_ms, |d| d.mean),
-            size(row.bytes_per_node.mean),
-            time(joined, |d| d.p99),
-            time(left, |d| d.p99),
-        ]
-    };
-    section.rows("rows", all.report.rows.iter().map(row));
-    let rows = &all.report.rows;
-    section.claim("all", rows.iter().all(|row| (row.missing, row.refused, row.unknown) == (0, 0, 0)));
-    section.claim("nobody", rows.iter().all(|row| row.suspicions == 0));
-    // `ahead_ms` shows how much more a node had sent than its limit of bytes per second allowed. For example, 100 ms
-    // means that the node had already sent the bytes that the limit allows for the next 100 ms. A node may send the
-    // bytes of the next 200 ms in advance, and those of another 10 ms in datagrams that are sent regardless of the
-    // limit.
-    section.claim("caps", rows.iter().all(|row| row.ahead_ms.max <= 210.0));
-    Ok(())
 }
