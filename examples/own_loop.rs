@@ -38,6 +38,8 @@ impl Application {
     /// Takes out the datagrams, events and notices that the last call of the node has caused.
     fn drain(&mut self) {
         let now = self.now();
+        // With fresh random bits, a restored virtual machine repeats no nonce of the cipher.
+        self.node.set_salt(bruit::seal::Salt::random());
         while let Some(transmit) = self.node.poll_transmit(now, &mut self.buf) {
             // A datagram may be lost here as well as on the network. The node handles both.
             if let Err(error) = self.socket.send_to(&self.buf[..transmit.len], transmit.to) {

@@ -52,7 +52,7 @@
 //!     name: "alpha".parse()?,
 //!     cluster: "example",
 //!     addr: "127.0.0.1:4100".parse()?,
-//!     boot: BootId::random(), // never the same twice: it is the nonce of the cipher
+//!     boot: BootId::random(), // never the same twice: it is part of the nonce of the cipher
 //!     zone: "",
 //!     tags: &[],
 //! };
@@ -64,6 +64,7 @@
 //! let mut node = Node::new(params, &identity, 7, now)?;
 //!
 //! node.join(now, &[])?; //                                         1. one input: a datagram, a tick, a command
+//! node.set_salt(bruit::seal::Salt::random()); //                      fresh bits for the nonces of the cipher
 //! while let Some(out) = node.poll_transmit(now, &mut buf) { //     2. drain the datagrams to send
 //!     println!("send {} bytes to {}", out.len, out.to);
 //! }

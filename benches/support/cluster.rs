@@ -502,7 +502,11 @@ impl Cluster {
             Writer::sealed_by(key.map(Key::id), &mut self.reply, DATAGRAM, &header).expect("a whole datagram");
         fill(&self.peers, &mut writer);
         let binding = binding(boot, self.boot);
-        if let Some(key) = key { writer.seal(&binding, key) } else { writer.finish(&binding) }
+        if let Some(key) = key {
+            writer.seal(&binding, key, bruit::seal::Salt::default())
+        } else {
+            writer.finish(&binding)
+        }
     }
 
     fn deliver(&mut self, from: usize, len: usize) {

@@ -211,6 +211,9 @@ pub unsafe extern "C" fn bruit_core_transmit(
         if out.is_null() {
             return Err(fail(BRUIT_INVALID, "the datagram is missing: the pointer is null"));
         }
+        if node.needs_salt() {
+            node.set_salt(engine::seal::Salt::random());
+        }
         let transmit = node.poll_transmit(now, buffer);
         let transmit = transmit.ok_or_else(|| fail(BRUIT_TIMEOUT, "there is nothing to send"))?;
         let (to, len) = (SockAddr::from(transmit.to), transmit.len);

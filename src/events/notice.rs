@@ -150,6 +150,12 @@ pub enum Notice {
         /// The error code of the operating system. `None` on systems other than Linux, where no thread is pinned.
         os_error: Option<i32>,
     },
+    /// The processor lacks instructions that the cipher needs, so encryption is many times slower. The event loop
+    /// reports this once, when it starts.
+    SlowCipher {
+        /// The instructions: `AES` or `AVX`.
+        lacks: &'static str,
+    },
     /// A member refuses the datagrams of this node, and seals its own with another key that this node has. So this node
     /// now seals with that key. This notice is not repeated.
     KeyAdopted {
@@ -349,6 +355,7 @@ impl Notice {
             Self::Fence { .. } => "fence",
             Self::Released(_) => "released",
             Self::NotPinned { .. } => "not_pinned",
+            Self::SlowCipher { .. } => "slow_cipher",
             Self::KeyAdopted { .. } => "key_adopted",
             Self::KeyRefused { .. } => "key_refused",
             Self::KeyMade => "key_made",

@@ -102,6 +102,7 @@ impl Node {
             }
             return Err(DropReason::FromSelf.into());
         }
+        self.members.refuse_unsalted(&mut self.cx, from, datagram)?;
         if let Some(reason) = self.members.refuses_seal(datagram) {
             self.members.on_unopened(&mut self.cx, from, datagram);
             return Err(reason.into());

@@ -57,6 +57,16 @@ impl<'de> serde::Deserialize<'de> for KeyId {
     }
 }
 
+/// Identifies a [`Key`] among all keys, and reveals nothing about it. It is printed as 16 hexadecimal digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct KeyFingerprint(pub(crate) u64);
+
+impl fmt::Display for KeyFingerprint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
 /// A key that all nodes of a cluster share: 32 random bytes for one [`Cipher`]. An attacker that has the key can read and
 /// forge all datagrams of the cluster.
 ///
@@ -91,8 +101,13 @@ impl Key {
 
     /// Returns 128 bits for the instance with this boot id, which only holders of the key can compute.
     pub(crate) fn secret_of(&self, boot: u64) -> u128 {
-        // No packet counter gets this far, and the nonce always has the same empty text.
-        u128::from_le_bytes(self.seal(&Nonce { boot, counter: u64::MAX - 1, sender: 0 }, &[], &mut []))
+        u128::from_le_bytes(self.secret.secret_of(boot))
+    }
+
+    /// Returns the fingerprint of the key. Unlike the [id](Key::id), it differs from that of every other key.
+    #[must_use]
+    pub fn fingerprint(&self) -> KeyFingerprint {
+        KeyFingerprint(u128::from_le_bytes(self.secret.fingerprint()) as u64)
     }
 
     /// Decrypts `text` in place. Returns `false` if the tag is wrong; `text` is erased then.
@@ -333,6 +348,16 @@ mod tests {
             assert!(Ok(&aes) == key("aes-256-gcm").as_ref() && Ok(aes) != key("aegis-128l"));
         } else {
             assert_eq!(key("aes-256-gcm"), Err(KeyError::UnknownCipher));
+        }
+    }
+
+    /// Data folders hold both, so they must be the same in every version.
+    #[test]
+    fn ids_and_fingerprints_never_change() {
+        let digits = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
+        for (cipher, expected) in [("aegis-128l", "91 f4e16734349603ed"), ("aes-256-gcm", "d3 a06d7ff3f767fa1e")] {
+            let Ok(key) = format!("{cipher} {digits}").parse::<Key>() else { continue };
+            assert_eq!(format!("{} {}", key.id(), key.fingerprint()), expected);
         }
     }
 

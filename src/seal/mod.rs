@@ -24,9 +24,10 @@
 //! # fn main() {}
 //! ```
 //!
-//! **The boot id is the nonce of the cipher.** If two nodes, or two runs of one, seal with the same key and the same
-//! [`BootId`](crate::BootId), an attacker can read and forge datagrams. Take a new one from
-//! [`BootId::random`](crate::BootId::random) for each node that you create. `net::Builder` does that itself.
+//! **A nonce must never repeat**, or an attacker can read and forge datagrams. It consists of the sender's
+//! [`BootId`](crate::BootId), its packet counter, and a [`Salt`], which sets apart the copies of a virtual machine. Take
+//! a new boot id from [`BootId::random`](crate::BootId::random) for each node that you create, and call
+//! [`Node::set_salt`](crate::Node::set_salt) before you send. `net::Builder` does both itself.
 //!
 //! A member that misses a change of keys adopts the key of the others if it has that key.
 //! If it does not, it is locked out, and not ready.
@@ -44,13 +45,14 @@ mod key;
 pub(crate) mod key_text;
 mod keyring;
 pub(crate) mod removal;
+mod salt;
 mod window;
 
 pub use cipher::Cipher;
 pub(crate) use cipher::{Nonce, TAG_LEN};
-pub use key::{Key, KeyId};
+pub use key::{Key, KeyFingerprint, KeyId};
 pub use keyring::{KEYS_MAX, Keyring, KeyringError, Sealing};
-pub use removal::KeyFingerprint;
+pub use salt::Salt;
 pub(crate) use window::{Arrival, Verdict, Windows};
 
 use crate::types::{DropReason, closed_enum};

@@ -4,38 +4,16 @@
 //! Its name has the id of the key, so there are at most 255. Its value has the fingerprint, so a later key with the same
 //! id is not affected.
 
-use core::fmt;
 use core::fmt::Write;
 
 use arrayvec::ArrayString;
 
-use super::cipher::Nonce;
-use super::key::{Key, KeyId};
+use super::key::{Key, KeyFingerprint, KeyId};
 
 /// The prefix of the names of the records. The id of the key follows.
 pub(crate) const PREFIX: &str = "bruit.keyring.remove.";
 /// The value of the records that expired after a day, which old data folders may hold. They name a key by its id alone.
 const ANY_KEY: &[u8] = b"1";
-
-/// Identifies a [`Key`] among all keys, and reveals nothing about it. It is printed as 16 hexadecimal digits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct KeyFingerprint(pub(crate) u64);
-
-impl fmt::Display for KeyFingerprint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
-
-impl Key {
-    /// Returns the fingerprint of the key. Unlike the [id](Key::id), it differs from that of every other key.
-    #[must_use]
-    pub fn fingerprint(&self) -> KeyFingerprint {
-        // No packet counter reaches this value, so no datagram has this nonce.
-        let nonce = Nonce { boot: 0, counter: u64::MAX, sender: 0 };
-        KeyFingerprint(u128::from_le_bytes(self.seal(&nonce, b"bruit key fingerprint", &mut [])) as u64)
-    }
-}
 
 /// Returns the name of the record for keys with this id.
 pub(crate) fn name(id: KeyId) -> ArrayString<{ PREFIX.len() + 2 }> {

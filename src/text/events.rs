@@ -80,6 +80,7 @@ impl Notice {
             | Self::ZoneDetour { .. }
             | Self::ZoneDirect { .. }
             | Self::NotPinned { .. }
+            | Self::SlowCipher { .. }
             | Self::LongRounds { .. }
             | Self::MoreRumorsLost
             | Self::NoticesLost { .. }
@@ -400,6 +401,17 @@ impl fmt::Display for Notice {
                  named; fetch anew what they announce",
             ),
             Self::NoticesLost { count } => write!(f, "{count} notices were lost; read them sooner"),
+            Self::SlowCipher { lacks } => {
+                write!(
+                    f,
+                    "the processor has no {lacks} instructions, so encryption is many times slower; give a virtual \
+                     machine the processor type `host` or `x86-64-v3`"
+                )?;
+                if *lacks == "AVX" {
+                    f.write_str(", or change to a key from `bruit keygen --cipher aes-256-gcm`")?;
+                }
+                Ok(())
+            }
             Self::NotPinned { event_loop, os_error: Some(code) } => write!(
                 f,
                 "event loop {event_loop} runs on any core, because the system has refused to pin it (os error {code}); \

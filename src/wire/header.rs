@@ -13,25 +13,25 @@
 //! The event loop is 0 unless the receiver has several, and another one than the first shall get the datagram.
 //! Fields marked INTRO are present only if bit 0 of the flags is set. The suite says how datagrams are protected. In
 //! suite 0, there is a checksum and no encryption, and the key id is 0. In suite 1, the sections are encrypted, and a
-//! tag is in the place of the checksum (see below).
+//! salt and a tag are in the place of the checksum (see below).
 //!
 //! The checksum's seed covers values that both sides know and that are not sent in full: the cluster key, both boot ids
 //! and the high half of the packet counter. Each instance of a node (one run of a process under its name) has its own
 //! boot id. So a datagram for another instance of the receiver, from another instance of the sender or from another
 //! cluster fails the checksum, even if the short tags in the header happen to match.
 //!
-//! A sealed datagram (suite 1) has its sections encrypted, and a tag in place of the checksum:
+//! A sealed datagram (suite 1) has its sections encrypted, and a salt and a tag in place of the checksum:
 //!
 //! ```text
-//!  0                36          44                              len-16     len
-//!  +----------------+-----------+---------+---------+- - - - - -+----------+
-//!  | header         | extension | section | section |           | tag      |
-//!  +----------------+-----------+---------+---------+- - - - - -+----------+
+//!  0                36          44                              len-24  len-16     len
+//!  +----------------+-----------+---------+---------+- - - - - -+-------+----------+
+//!  | header         | extension | section | section |           | salt  | tag      |
+//!  +----------------+-----------+---------+---------+- - - - - -+-------+----------+
 //!    authenticated                encrypted and authenticated
 //! ```
-//! The key says which cipher is used. The nonce is the sender's boot id and its whole packet counter. The boot id is
-//! random and the counter never repeats, so one key serves all senders. The tag also covers the cluster key and the
-//! receiver's boot id, which both sides know and nobody sends in full.
+//! The key says which cipher is used. The nonce is made of the sender's boot id, its whole packet counter and the salt.
+//! The boot id is random and the counter never repeats, so one key serves all senders. The tag also covers the cluster
+//! key and both boot ids, which both sides know and nobody sends in full.
 
 use core::mem::{offset_of, size_of};
 
@@ -39,7 +39,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zerocopy::little_endian::{U16, U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use crate::seal::{Key, KeyId, Nonce, TAG_LEN};
+use crate::seal::{Key, KeyId, Nonce, Salt, TAG_LEN};
 use crate::types::{BootId, ClusterKey, DropReason, NodeId};
 
 /// The first byte of every datagram.
@@ -102,6 +102,7 @@ struct RawIntro {
 const HEADER: usize = size_of::<RawHeader>();
 const INTRO: usize = size_of::<RawIntro>();
 const CHECK: usize = 8;
+const SEAL: usize = Salt::LEN + TAG_LEN;
 
 /// The offset of the header byte that says which event loop of the receiver shall get the datagram.
 pub(crate) const EVENT_LOOP_AT: usize = offset_of!(RawHeader, event_loop);
@@ -110,8 +111,8 @@ pub(crate) const EVENT_LOOP_AT: usize = offset_of!(RawHeader, event_loop);
 pub const OVERHEAD: usize = HEADER + CHECK;
 /// The number of bytes that a datagram with the sender's full boot id needs in addition to its sections.
 pub const OVERHEAD_INTRO: usize = HEADER + INTRO + CHECK;
-/// The number of bytes by which a datagram is longer if it is sealed: the tag is longer than the checksum.
-pub const OVERHEAD_SEALED: usize = TAG_LEN - CHECK;
+/// The number of bytes by which a datagram is longer if it is sealed: salt and tag are longer than the checksum.
+pub const OVERHEAD_SEALED: usize = SEAL - CHECK;
 
 const _: () = {
     assert!(HEADER == 36 && INTRO == 8 && align_of::<RawHeader>() == 1);
@@ -228,7 +229,7 @@ impl<'a> Datagram<'a> {
         let (raw, rest) = RawHeader::ref_from_prefix(bytes).map_err(|_| DropReason::Short)?;
         let (sealed_by, check) = match [raw.magic, raw.version, raw.suite] {
             [MAGIC, VERSION, SUITE_PLAIN] if raw.key_id == 0 => (None, CHECK),
-            [MAGIC, VERSION, SUITE_SEALED] => (Some(KeyId::new(raw.key_id).ok_or(DropReason::UnknownSuite)?), TAG_LEN),
+            [MAGIC, VERSION, SUITE_SEALED] => (Some(KeyId::new(raw.key_id).ok_or(DropReason::UnknownSuite)?), SEAL),
             [magic, version, _] => return Err(reason_to_refuse(magic, version)),
         };
         if raw.flags & !(FLAG_INTRO | FLAG_BOUND) != 0 || raw.event_loop >= loops {
@@ -297,9 +298,9 @@ impl<'a> Datagram<'a> {
     }
 }
 
-/// Returns the length of the checksum, or that of the tag if the datagram is sealed.
+/// Returns the length of the checksum, or that of salt and tag if the datagram is sealed.
 pub(super) const fn check_len(sealed_by: Option<KeyId>) -> usize {
-    if sealed_by.is_some() { TAG_LEN } else { CHECK }
+    if sealed_by.is_some() { SEAL } else { CHECK }
 }
 
 /// Returns the node id of the sender, and the low half of its packet counter, from bytes that begin with a whole header.
@@ -364,8 +365,8 @@ pub(super) fn add_checksum(buf: &mut [u8], len: usize, seed: u64) -> usize {
     len + CHECK
 }
 
-/// The bytes that the tag covers although they are not encrypted. The datagram contains the cluster key and the
-/// receiver's boot id only in part.
+/// The bytes that the tag covers although they are not encrypted. The datagram contains the cluster key, the
+/// boot ids and the packet counter only in part.
 // The zeros at the end save time: AEGIS-128L works on blocks of 32 bytes, and first copies a block that is not full.
 #[derive(IntoBytes, Immutable, Unaligned)]
 #[repr(C)]
@@ -374,7 +375,7 @@ struct Context {
     /// The receiver's boot id, or 0 if any instance may accept the datagram.
     receiver: U64,
     header: [u8; HEADER],
-    /// The extension of the header, or zeros if it has none.
+    /// The extension of the header, or the one that it would have.
     intro: [u8; INTRO],
     zeros: [u8; 4],
 }
@@ -382,33 +383,36 @@ struct Context {
 const _: () = assert!(size_of::<Context>() == 64);
 
 /// Returns the inputs of the cipher besides the key and the sections. `header` must be whole.
-fn inputs(header: &[u8], binding: &Binding) -> (Nonce, Context) {
+fn inputs(header: &[u8], binding: &Binding, salt: Salt) -> (Nonce, Context) {
     let (sender, counter) = sender_and_counter(header);
     let nonce = Nonce {
         boot: binding.sender.as_u64(),
         counter: u64::from(binding.counter_high) << 32 | u64::from(counter),
         sender: sender.as_u64(),
+        salt,
     };
+    let known = RawIntro { boot_high: binding.sender.high().into(), counter_high: binding.counter_high.into() };
     let (header, intro) = header.split_first_chunk().unwrap_or((&[0; HEADER], &[]));
     let context = Context {
         cluster: binding.cluster.as_u64().into(),
         receiver: binding.receiver.map_or(0, BootId::as_u64).into(),
         header: *header,
-        intro: intro.first_chunk().copied().unwrap_or_default(),
+        intro: intro.first_chunk().copied().unwrap_or(zerocopy::transmute!(known)),
         zeros: [0; 4],
     };
     (nonce, context)
 }
 
-/// Encrypts the sections of the datagram `buf[..len]`, which begin after `header_len` bytes, and appends the tag.
-/// Returns the total length.
-pub(super) fn seal(buf: &mut [u8], header_len: usize, len: usize, binding: &Binding, key: &Key) -> usize {
+/// Encrypts the sections of the datagram `buf[..len]`, which begin after `header_len` bytes, and appends salt and
+/// tag. Returns the total length.
+pub(super) fn seal(buf: &mut [u8], header_len: usize, len: usize, binding: &Binding, key: &Key, salt: Salt) -> usize {
     let (header, rest) = buf.split_at_mut(header_len);
     let (sections, rest) = rest.split_at_mut(len - header_len);
-    let (nonce, context) = inputs(header, binding);
+    let (nonce, context) = inputs(header, binding, salt);
     let tag = key.seal(&nonce, context.as_bytes(), sections);
-    rest[..TAG_LEN].copy_from_slice(&tag);
-    len + TAG_LEN
+    rest[..Salt::LEN].copy_from_slice(&salt.0.to_le_bytes());
+    rest[Salt::LEN..SEAL].copy_from_slice(&tag);
+    len + SEAL
 }
 
 impl Datagram<'_> {
@@ -420,8 +424,9 @@ impl Datagram<'_> {
     #[must_use]
     pub fn unseal<'r>(&self, binding: &Binding, key: &Key, room: &'r mut [u8]) -> Option<&'r [u8]> {
         let (covered, tag) = self.bytes.split_last_chunk::<TAG_LEN>()?;
+        let (covered, salt) = covered.split_last_chunk::<{ Salt::LEN }>()?;
         let (header, encrypted) = covered.split_at_checked(self.body_at)?;
-        let (nonce, context) = inputs(header, binding);
+        let (nonce, context) = inputs(header, binding, Salt(u64::from_le_bytes(*salt)));
         let sections = &mut room[..encrypted.len()];
         sections.copy_from_slice(encrypted);
         key.open(&nonce, context.as_bytes(), sections, tag).then_some(sections)

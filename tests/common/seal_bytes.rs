@@ -1,13 +1,15 @@
 //! Seals datagrams for tests, also those that no node would write. It follows section 9 of `docs/wire.md`, and uses the
 //! cipher directly: `Writer::seal` would refuse damaged sections.
 
-use aegis::aegis128l::{Aegis128L, Aegis128LMac};
+use aegis::aegis128l::Aegis128L;
 use aegis::aegis256::Aegis256;
 use bruit::internals::TAG_LEN;
 use bruit::internals::wire::{FLAG_INTRO, OVERHEAD, OVERHEAD_INTRO, SUITE_SEALED};
 use bruit::seal::Key;
 use bruit_sim::Envelope;
 use bruit_sim::passing::CHECKSUM_BYTES;
+
+const SALT: u64 = 0x5a17_5a17_5a17_5a17;
 
 /// Returns the length of the header of a datagram.
 fn header_len(bytes: &[u8]) -> usize {
@@ -29,19 +31,20 @@ pub fn seal(unsealed: &[u8], envelope: &Envelope, secret: &[u8; 32]) -> Vec<u8> 
     header[2..4].copy_from_slice(&[SUITE_SEALED, Key::from_bytes(secret).id().get()]);
 
     let binding = envelope.binding();
-    let mut nonce = [0; 16];
-    nonce[..8].copy_from_slice(&binding.sender.as_u64().to_le_bytes());
-    nonce[8..12].copy_from_slice(&header[24..28]);
-    nonce[12..].copy_from_slice(&binding.counter_high.to_le_bytes());
+    let counter_low = u32::from_le_bytes([header[24], header[25], header[26], header[27]]);
+    let (boot, counter) = (binding.sender.as_u64(), u64::from(binding.counter_high) << 32 | u64::from(counter_low));
+    let nonce = u128::from(boot.wrapping_add(counter)) << 64 | u128::from(boot ^ SALT);
     let receiver = binding.receiver.map_or(0, |boot| boot.as_u64());
     let mut context = [&binding.cluster.as_u64().to_le_bytes(), &receiver.to_le_bytes(), &header[..]].concat();
+    if header.len() < OVERHEAD_INTRO - CHECKSUM_BYTES {
+        context.extend(&boot.to_le_bytes()[4..]);
+        context.extend(binding.counter_high.to_le_bytes());
+    }
     context.resize(64, 0);
-    let mut keys = [[0; 16]; 2];
-    Aegis256::<16>::new(secret, b"bruit suite 1: AEGIS-128L key   ").stream(keys.as_flattened_mut());
-    let mut mac = Aegis128LMac::<TAG_LEN>::new_with_nonce(&keys[0], &nonce);
-    mac.update(&[&context[..], sections].concat());
-    let tag = mac.finalize();
-    Aegis128L::<TAG_LEN>::new(&keys[1], &tag).stream_xor_in_place(sections);
+    let mut key = [0; 16];
+    Aegis256::<16>::new(secret, b"bruit datagrams                 ").stream(&mut key);
+    let tag = Aegis128L::<TAG_LEN>::new(&key, &nonce.to_le_bytes()).encrypt_in_place(sections, &context);
+    bytes.extend(SALT.to_le_bytes());
     bytes.extend(tag);
     bytes
 }

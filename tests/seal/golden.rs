@@ -1,7 +1,7 @@
 //! Checks that the sealed datagrams in docs/wire.md are what this build writes and reads.
 
 use bruit::internals::wire::{Datagram, MIN_MAX_DATAGRAM, Sections, Writer};
-use bruit::seal::Key;
+use bruit::seal::{Key, Salt};
 use bruit_sim::{Envelope, Writable};
 
 use crate::common::cast::CAST;
@@ -39,8 +39,8 @@ fn check(key: &Key, example: &str) {
     let mut writer =
         Writer::sealed_by(Some(key.id()), &mut bytes, MIN_MAX_DATAGRAM, &envelope.header()).expect("room for it");
     assert!(ping.push(&mut writer));
-    let len = writer.seal(&envelope.binding(), key);
-    let lines: Vec<String> = [0..16, 16..32, 32..36, 36..44, 44..len].map(|part| hex(&bytes[part])).into();
+    let len = writer.seal(&envelope.binding(), key, Salt::from_u64(0x0807_0605_0403_0201));
+    let lines: Vec<String> = [0..16, 16..32, 32..36, 36..44, 44..52, 52..len].map(|part| hex(&bytes[part])).into();
     let (block, _) = example.split_once("```").expect("a closed fence");
     let documented: Vec<&str> = block.lines().map(|line| line.split("  ").next().unwrap_or_default()).collect();
     assert_eq!(documented, lines, "key id {}", key.id());

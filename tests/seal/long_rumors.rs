@@ -27,9 +27,9 @@ fn a_rumor_leaves_at_once_exactly_if_it_fits() {
         }
         first.map(|transmit| transmit.len)
     };
-    // The header and the tag take 60 bytes, and the headers of the section and the rumor 38.
-    assert_eq!(first_datagram(1_102), Some(MIN_MAX_DATAGRAM));
-    for len in 1_090..1_120 {
-        assert_eq!(first_datagram(len).is_some(), len <= 1_102, "{len} bytes");
+    // Header, salt and tag take 68 bytes, and the headers of the section and the rumor 38.
+    assert_eq!(first_datagram(1_094), Some(MIN_MAX_DATAGRAM));
+    for len in 1_080..1_110 {
+        assert_eq!(first_datagram(len).is_some(), len <= 1_094, "{len} bytes");
     }
 }

@@ -1,5 +1,6 @@
 //! The mistakes of a program with its own event loop.
 
+use bruit::seal::Salt;
 use bruit::wire::MIN_MAX_DATAGRAM;
 use bruit::{BootId, Config, ConfigError, Instant, Node, Notice, Params, Span};
 
@@ -67,4 +68,47 @@ fn the_seed_does_not_reveal_the_cookies_of_a_node_with_a_key() {
         buf[..cookie.len].to_vec()
     };
     assert!(answer(0) == answer(0) && answer(0) != answer(1));
+}
+
+/// Two copies of a process have the same boot id, counter and time.
+#[test]
+fn copies_with_other_salts_share_no_key_stream() {
+    for key in [0, 1] {
+        let [first, same, other] = [1, 1, 2].map(|salt| {
+            let [mut anna, mut berta] = [0, 1].map(|nth| node(params(sealing(&[key])), nth).expect("valid"));
+            anna.join(Instant::ZERO, &[]).expect("a first join");
+            assert!(!berta.needs_salt());
+            berta.join(Instant::ZERO, &[addr(0)]).expect("a first join");
+            assert!(berta.needs_salt());
+            berta.set_salt(Salt::from_u64(salt));
+            let mut buf = [0; MIN_MAX_DATAGRAM];
+            let hello = berta.poll_transmit(Instant::ZERO, &mut buf).expect("a hello");
+            anna.receive(Instant::ZERO, addr(1), &buf[..hello.len]);
+            assert_eq!(anna.counters().hellos_answered, 1);
+            buf[44..hello.len].to_vec()
+        });
+        assert_eq!(first, same);
+        assert!(first.chunks(8).zip(other.chunks(8)).all(|(a, b)| a != b), "key {key}");
+    }
+}
+
+/// Up to version 5, a seal had no salt. Neither side can decrypt the other's version.
+#[test]
+fn a_node_of_an_older_version_is_reported_on_both_sides_of_a_join() {
+    let older = [Notice::OtherProtocol { at: addr(1), version: 0 }];
+    let mut buf = [0; MIN_MAX_DATAGRAM];
+    let [mut seed, mut joiner] = [0, 1].map(|nth| node(params(sealing(&[0])), nth).expect("valid"));
+    seed.join(Instant::ZERO, &[]).expect("a first join");
+    joiner.join(Instant::ZERO, &[addr(0)]).expect("a first join");
+    let hello = joiner.poll_transmit(Instant::ZERO, &mut buf).expect("a hello").len;
+    seed.receive(Instant::ZERO, addr(1), &buf[..hello - 8]);
+    assert_eq!((notices(&mut seed), seed.poll_transmit(Instant::ZERO, &mut buf)), (older.to_vec(), None));
+
+    // An older seed cannot open the hello, and answers with a whois.
+    buf[hello - 1] ^= 1;
+    let damaged = buf;
+    seed.receive(Instant::ZERO, addr(1), &damaged[..hello]);
+    let whois = seed.poll_transmit(Instant::ZERO, &mut buf).expect("a whois").len;
+    joiner.receive(Instant::ZERO, addr(0), &buf[..whois - 8]);
+    assert_eq!(notices(&mut joiner), [Notice::OtherProtocol { at: addr(0), version: 0 }]);
 }

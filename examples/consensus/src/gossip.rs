@@ -86,6 +86,7 @@ impl Gossip {
         if let Err(refusal) = self.node.handle_input(now, input) {
             eprintln!("{}: {refusal}", self.node.me().name);
         }
+        self.node.set_salt(bruit::seal::Salt::random());
         while let Some(transmit) = self.node.poll_transmit(now, &mut self.buf) {
             if self.links.pass(self.node.me().id.as_u64(), transmit.to) {
                 // The node copes with lost datagrams.

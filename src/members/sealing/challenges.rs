@@ -1,7 +1,7 @@
 //! Replay protection: checks that an authentic datagram is fresh, and challenges its sender if the replay windows
 //! cannot tell, for example because the sender's window was evicted.
 //!
-//! A challenge is a hello with a marked nonce, so members of every version answer it. The cookie in the answer repeats
+//! A challenge is a hello with a marked nonce. The cookie in the answer repeats
 //! the nonce, and is bound to this instance. It therefore cannot have been recorded before the challenge was sent.
 
 use core::net::SocketAddr;

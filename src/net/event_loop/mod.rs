@@ -281,6 +281,9 @@ impl Loop {
                 endpoint.queue_notice(now, notice);
             }
         }
+        for endpoint in self.endpoints.iter_mut().flatten() {
+            endpoint.check_processor(self.clock.now());
+        }
         let mut now = self.begin();
         while self.running > 0 {
             now = self.step(now)?;

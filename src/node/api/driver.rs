@@ -4,9 +4,25 @@ use core::net::{IpAddr, SocketAddr};
 
 use crate::bounded::MemberSlot;
 use crate::node::Node;
+use crate::seal::Salt;
 use crate::types::{Instant, Span};
 
 impl Node {
+    /// Gives the node fresh random bits for the nonces of its next datagrams. Call it once in each turn of your loop,
+    /// before [`Node::poll_transmit`]: `node.set_salt(Salt::random())`.
+    ///
+    /// A virtual machine that is restored from a snapshot repeats its boot id and packet counters. Without a new salt it
+    /// may repeat a nonce, which lets an attacker read and forge datagrams.
+    pub fn set_salt(&mut self, salt: Salt) {
+        self.members.set_salt(salt);
+    }
+
+    /// Whether [`Node::poll_transmit`] may seal a datagram. Otherwise a driver can save the system call for a salt.
+    #[must_use]
+    pub fn needs_salt(&self) -> bool {
+        self.members.sealer.is_some() && !self.has_nothing_to_send()
+    }
+
     /// Signals backpressure from the driver (the program that runs this node): its socket or the network has no room
     /// for more datagrams.
     ///

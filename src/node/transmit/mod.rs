@@ -80,7 +80,7 @@ impl Node {
         let counter_high = (counter >> 32) as u32;
         let binding = Binding { cluster: self.cx.me.cluster, sender: self.cx.me.boot, receiver: boot, counter_high };
         let len = match self.members.key_for(message) {
-            Some(key) => writer.seal(&binding, key),
+            Some(key) => writer.seal(&binding, key, self.members.salt(self.cx.now())),
             None => writer.finish(&binding),
         };
         self.note_sent(message, slot, len, room);

@@ -1,9 +1,5 @@
-//! AEGIS-128L (RFC 10032), the default cipher, by the crate `aegis`. Its nonce has room for the whole boot id and
-//! packet counter, so nothing has to be derived or cached for each sender.
-//!
-//! A restored virtual machine repeats its counters, and cannot know it. So the key stream depends on the text too, as in SIV
-//! (Rogaway and Shrimpton, Eurocrypt 2006): the tag is the MAC of the text, and is then the nonce of the key stream. AEGIS
-//! permits a repeated nonce in its MAC. Only a datagram that repeats in every byte is sealed to the same bytes.
+//! The AEAD AEGIS-128L (RFC 10032), the default cipher, by the crate `aegis`. Its nonce has room for the whole boot id
+//! and packet counter, so nothing has to be derived or cached for each sender.
 //!
 //! The crate is used with its C code, which finds out at run time whether the processor has AES instructions. The same
 //! crate can do without C (its feature `pure-rust`), but then it uses AES instructions only if they are enabled at
@@ -14,19 +10,28 @@ use aegis::aegis128l::{Aegis128L, Aegis128LMac};
 use aegis::aegis256::Aegis256;
 use zeroize::Zeroize;
 
-use super::{KEY_LEN, Nonce, TAG_LEN};
+use super::{FINGERPRINT, KEY_LEN, Nonce, TAG_LEN};
 
-/// The nonces with which AEGIS-256 derives the keys of the cipher and the key id from a cluster key.
-const SUITE_1: &[u8; 32] = b"bruit suite 1: AEGIS-128L key   ";
-const KEY_ID: &[u8; 32] = b"bruit key id                    ";
+/// The nonces with which AEGIS-256 derives the values for each purpose from a cluster key. Data folders hold ids and
+/// fingerprints, so the last two never change.
+const FOR_DATAGRAMS: &[u8; 32] = b"bruit datagrams                 ";
+const FOR_SECRETS: &[u8; 32] = b"bruit secrets of instances      ";
+const FOR_FINGERPRINT: &[u8; 32] = b"bruit suite 1: AEGIS-128L key   ";
+const FOR_ID: &[u8; 32] = b"bruit key id                    ";
 
-/// The keys of the MAC and of the key stream, which are derived from a cluster key. They are wiped when they are dropped.
+/// The keys that are derived from a cluster key, one for each purpose. They are wiped when they are dropped.
 #[derive(Default)]
-pub struct Aegis([[u8; 16]; 2]);
+pub struct Aegis {
+    for_datagrams: [u8; 16],
+    for_secrets: [u8; 16],
+    for_fingerprint: [u8; 16],
+}
 
 impl Drop for Aegis {
     fn drop(&mut self) {
-        self.0.zeroize();
+        self.for_datagrams.zeroize();
+        self.for_secrets.zeroize();
+        self.for_fingerprint.zeroize();
     }
 }
 
@@ -39,19 +44,21 @@ fn derive(key: &[u8; KEY_LEN], label: &[u8; 32], bytes: &mut [u8]) {
 /// Returns a byte that is derived from a cluster key, and serves as the id of the key unless it is 0.
 pub fn id_byte(key: &[u8; KEY_LEN]) -> u8 {
     let mut byte = [0];
-    derive(key, KEY_ID, &mut byte);
+    derive(key, FOR_ID, &mut byte);
     byte[0]
 }
 
 impl Aegis {
-    /// Replaces the key by the one that is derived from a cluster key. The new key is written in place, so that no copy
-    /// of it stays on the stack.
+    /// Replaces the keys by those that are derived from a cluster key. They are written in place, so that no copy of
+    /// them stays on the stack.
     pub fn set(&mut self, key: &[u8; KEY_LEN]) {
-        derive(key, SUITE_1, self.0.as_flattened_mut());
+        derive(key, FOR_DATAGRAMS, &mut self.for_datagrams);
+        derive(key, FOR_SECRETS, &mut self.for_secrets);
+        derive(key, FOR_FINGERPRINT, &mut self.for_fingerprint);
     }
 
     pub const fn key(&self) -> &[u8; 16] {
-        &self.0[0]
+        &self.for_datagrams
     }
 
     /// Returns the nonce of the cipher.
@@ -60,59 +67,56 @@ impl Aegis {
         // The cipher reads all 16 bytes at once, immediately after they are written. If they were written as two halves, the
         // processor would first have to wait until both are in the cache, for about 10 ns. `black_box` makes the compiler
         // keep them in one register.
-        let both: core::arch::x86_64::__m128i = zerocopy::transmute!([nonce.boot, nonce.counter]);
+        let both: core::arch::x86_64::__m128i = zerocopy::transmute!(nonce.words());
         zerocopy::transmute!(core::hint::black_box(both))
     }
 
     /// Returns the nonce of the cipher.
     #[cfg(not(target_arch = "x86_64"))]
     fn bytes_of(nonce: &Nonce) -> [u8; 16] {
-        (u128::from(nonce.counter) << 64 | u128::from(nonce.boot)).to_le_bytes()
+        zerocopy::transmute!(nonce.words().map(u64::to_le_bytes))
     }
 
-    /// Returns the MAC of a text and its context. All contexts of one nonce have the same length.
-    fn mac(&self, nonce: &Nonce, context: &[u8], text: &[u8]) -> Aegis128LMac<TAG_LEN> {
-        let mut mac = Aegis128LMac::new_with_nonce(&self.0[0], &Self::bytes_of(nonce));
-        mac.update(context);
-        mac.update(text);
-        mac
-    }
-
-    fn apply_key_stream(&self, tag: &[u8; TAG_LEN], text: &mut [u8]) {
-        Aegis128L::<TAG_LEN>::new(&self.0[1], tag).stream_xor_in_place(text);
+    fn cipher(&self, nonce: &Nonce) -> Aegis128L<TAG_LEN> {
+        Aegis128L::new(&self.for_datagrams, &Self::bytes_of(nonce))
     }
 
     pub fn seal(&self, nonce: &Nonce, context: &[u8], text: &mut [u8]) -> [u8; TAG_LEN] {
-        let tag = self.mac(nonce, context, text).finalize();
-        self.apply_key_stream(&tag, text);
-        tag
+        self.cipher(nonce).encrypt_in_place(text, context)
     }
 
     pub fn open(&self, nonce: &Nonce, context: &[u8], text: &mut [u8], tag: &[u8; TAG_LEN]) -> bool {
-        self.apply_key_stream(tag, text);
-        let is_authentic = self.mac(nonce, context, text).verify(tag).is_ok();
-        if !is_authentic {
-            text.zeroize();
-        }
-        is_authentic
+        self.cipher(nonce).decrypt_in_place(text, tag, context).is_ok()
+    }
+
+    pub fn secret_of(&self, boot: u64) -> [u8; 16] {
+        let mut secret = [0; 16];
+        Aegis128L::<TAG_LEN>::new(&self.for_secrets, &u128::from(boot).to_le_bytes()).stream(&mut secret);
+        secret
+    }
+
+    pub fn fingerprint(&self) -> [u8; TAG_LEN] {
+        let (nonce, text) = FINGERPRINT;
+        let mut mac = Aegis128LMac::new_with_nonce(&self.for_fingerprint, &Self::bytes_of(&nonce));
+        mac.update(text);
+        mac.finalize()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::seal::Salt;
 
+    /// Test vector 1 of the RFC for AEGIS-128L.
     #[test]
-    fn a_repeated_nonce_repeats_no_key_stream() {
-        let (mut cipher, nonce) = (Aegis::default(), Nonce { boot: 1, counter: 2, sender: 3 });
-        cipher.set(&[7; KEY_LEN]);
-        let [first, second] = [0, 1].map(|last| {
-            let mut text = [0; 96];
-            text[95] = last;
-            let (tag, sealed) = (cipher.seal(&nonce, &[0; 64], &mut text), text);
-            assert!(cipher.open(&nonce, &[0; 64], &mut text, &tag) && text[95] == last);
-            sealed
-        });
-        assert!(first.chunks(16).zip(second.chunks(16)).all(|(a, b)| a != b));
+    fn the_cipher_is_that_of_the_rfc() {
+        let mut cipher = Aegis::default();
+        cipher.for_datagrams[..2].copy_from_slice(&[0x10, 0x01]);
+        let boot = u64::from_le_bytes([0x10, 0x00, 0x02, 0, 0, 0, 0, 0]);
+        let (nonce, mut text) = (Nonce { boot, counter: boot.wrapping_neg(), sender: 0, salt: Salt(0) }, [0; 16]);
+        let tag = cipher.seal(&nonce, &[], &mut text);
+        assert_eq!(u128::from_be_bytes(text), 0xc1c0_e58b_d913_006f_eba0_0f4b_3cc3_594e);
+        assert_eq!(u128::from_be_bytes(tag), 0xabe0_ece8_0c24_868a_226a_35d1_6bda_e37a);
     }
 }

@@ -1,7 +1,7 @@
 //! AES-256-GCM, for clusters that must use approved ciphers, by the crate `aes-gcm`.
 //!
-//! GCM has room for only 96 bits in its nonce, and it fails completely if a nonce repeats. So each instance of a sender
-//! has a key of its own, which is derived from the cluster key and from the instance's boot id, as in XAES-256-GCM
+//! GCM has room for only 96 bits in its nonce, and it fails completely if a nonce repeats. So the key
+//! of a datagram is derived from the cluster key, the sender's boot id and the salt, as in XAES-256-GCM
 //! (C2SP). This is done again for each datagram. It takes 170 ns, and so a node needs no memory for the keys of others.
 //! The crate `ring` is no faster at this, takes twice as long to build, and does not wipe its keys from memory.
 
@@ -74,10 +74,17 @@ impl Aes {
         self.derive(b'I', &[0; 12])[0]
     }
 
-    /// Returns the cipher for the instance that sends datagrams with this nonce, and the nonce that the datagram has
-    /// among those of this instance.
+    pub fn secret_of(&self, boot: u64) -> [u8; 16] {
+        let mut context = [0; 12];
+        context[..8].copy_from_slice(&boot.to_le_bytes());
+        let derived = self.derive(b'S', &context);
+        core::array::from_fn(|at| derived[at])
+    }
+
+    /// Returns the cipher for the datagram with this nonce, and the part of the nonce that is left for GCM.
     fn of_sender(&self, nonce: &Nonce) -> (AesGcm<Aes256Enc, U12>, [u8; 12]) {
-        let [boot, counter, sender] = [nonce.boot, nonce.counter, nonce.sender].map(u64::to_le_bytes);
+        let [boot, counter] = nonce.words().map(u64::to_le_bytes);
+        let sender = nonce.sender.to_le_bytes();
         let (mut context, mut rest) = ([0; 12], [0; 12]);
         context[..8].copy_from_slice(&boot);
         context[8..].copy_from_slice(&counter[4..]);

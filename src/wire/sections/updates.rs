@@ -143,7 +143,7 @@ impl Record for RawClaim {
 }
 
 /// The version of the protocol that this build speaks. Members of any other version are refused.
-pub const PROTOCOL: u8 = 5;
+pub const PROTOCOL: u8 = 6;
 
 /// The profile of a member. Its texts are borrowed, and its values are valid.
 ///

@@ -3,7 +3,7 @@
 use zerocopy::{Immutable, IntoBytes};
 
 use super::{Kind, RawSection, SECTION_HEADER};
-use crate::seal::{Key, KeyId};
+use crate::seal::{Key, KeyId, Salt};
 use crate::wire::header::check_len;
 use crate::wire::{Binding, Header, header};
 
@@ -359,10 +359,10 @@ impl<'b> Writer<'b> {
 
     /// Encrypts the sections and writes the tag. Returns the length of the datagram.
     #[must_use]
-    pub fn seal(mut self, binding: &Binding, key: &Key) -> usize {
+    pub fn seal(mut self, binding: &Binding, key: &Key, salt: Salt) -> usize {
         debug_assert!(self.len <= self.max && self.check == check_len(Some(key.id())));
         self.end_section();
-        header::seal(self.buf, self.header, self.len, binding, key)
+        header::seal(self.buf, self.header, self.len, binding, key, salt)
     }
 
     /// Returns whether a further record of `kind` can be added to the last section, without a new section header.

@@ -147,6 +147,10 @@ impl Endpoint {
                 continue;
             };
             self.limit_lead();
+            if !self.has_fresh_salt && self.node.needs_salt() {
+                self.node.set_salt(crate::seal::Salt::random());
+                self.has_fresh_salt = true;
+            }
             let Some(transmit) = self.node.poll_transmit(now, buf) else { return written };
             buffers.outbound.push(transmit.to, self.port.family, transmit.len, &mut self.io);
             (written, self.may_write) = (written + 1, self.may_write - 1);

@@ -73,6 +73,8 @@ pub(crate) struct Endpoint {
     paced_until: Option<Instant>,
     /// Whether a handle had stopped the node before this round.
     has_seen_stop: bool,
+    /// Whether the node has got a salt for its nonces in this round.
+    has_fresh_salt: bool,
     pub series: requests::Series,
     pub publications: Publications,
     pub deliveries: Deliveries,
@@ -306,6 +308,7 @@ impl Endpoint {
             sent_at_refusal: None,
             paced_until: None,
             has_seen_stop: false,
+            has_fresh_salt: false,
             series: requests::Series::default(),
             publications: queues.publications,
             deliveries: queues.deliveries,
@@ -338,6 +341,16 @@ impl Endpoint {
         };
         endpoint.shared.vitals.store(started, &endpoint.node, endpoint.calls);
         Ok((endpoint, handle))
+    }
+
+    /// Reports that the processor lacks instructions for the node's cipher, if it does.
+    pub(crate) fn check_processor(&mut self, now: Instant) {
+        let key = self.node.params().sealing().and_then(|sealing| sealing.sender_key());
+        if !self.only_rumors
+            && let Some(lacks) = key.and_then(|key| key.cipher().missing_instructions())
+        {
+            self.queue_notice(now, Notice::SlowCipher { lacks });
+        }
     }
 
     /// Makes the node begin its probe rounds only at `moments` fixed moments of each probe interval. These are the same

@@ -37,6 +37,7 @@ impl Endpoint {
         // The rounds of one batch share their time. Otherwise a timer could become due while its ack waits in the socket.
         let woken = if buffers.inbound.has_rest() { self.time_of_batch } else { woken };
         self.io.rounds += 1;
+        self.has_fresh_salt = false;
         self.has_seen_stop = self.shared.is_stopping();
         (self.encode_measured, self.may_write) = (false, WRITTEN_PER_ROUND);
         self.go_on_sending(woken, buffers);

@@ -1,9 +1,8 @@
 //! Dissects one datagram: its header, its checksum, its sections, and the first mistake with its offset.
 
 use bruit::DropReason;
-use bruit::internals::TAG_LEN;
 use bruit::internals::extensions::{self, ExtensionKind};
-use bruit::internals::wire::{Datagram, Kind, OVERHEAD, SECTION_HEADER, Sections, VERSION};
+use bruit::internals::wire::{Datagram, Kind, OVERHEAD, OVERHEAD_SEALED, SECTION_HEADER, Sections, VERSION};
 use bruit::seal::SealDrop;
 use serde::Serialize;
 
@@ -103,7 +102,7 @@ pub fn dissect(number: usize, found: &Found, known: &Known) -> Dissection {
     out.header = Some(records::header(&datagram.header));
     let (checksum, body) = known.open(&datagram);
     out.sealed_by = datagram.sealed_by().map(|id| id.to_string());
-    let check_at = bytes.len() - if out.sealed_by.is_some() { TAG_LEN } else { CHECKSUM_LEN };
+    let check_at = bytes.len() - CHECKSUM_LEN - if out.sealed_by.is_some() { OVERHEAD_SEALED } else { 0 };
     if let Some(body) = body {
         out.error = sections(&body, check_at - body.len(), &mut out.sections).err();
     }

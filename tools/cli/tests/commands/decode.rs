@@ -41,7 +41,7 @@ fn datagram(
     fill(&mut writer);
     let binding = Binding { cluster, sender: from.1, receiver: to, counter_high: 0 };
     let len = match key {
-        Some(key) => writer.seal(&binding, key),
+        Some(key) => writer.seal(&binding, key, bruit::seal::Salt::default()),
         None => writer.finish(&binding),
     };
     buf[..len].to_vec()

@@ -191,6 +191,8 @@ pub struct Seal {
     pub accepts_unsealed: bool,
     /// Whether the agent sends its datagrams without encryption.
     pub sends_unsealed: bool,
+    /// The instructions that the agent's processor lacks for this cipher, `AES` or `AVX`. Null if it has all.
+    pub processor_lacks: Option<String>,
 }
 
 /// The fence of an agent, which shows whether the agent may act for the cluster.

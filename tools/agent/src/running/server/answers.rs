@@ -157,6 +157,7 @@ fn seal(sealing: &Sealing, adopted: Option<KeyId>) -> Seal {
         keys: ids.iter().map(ToString::to_string).collect(),
         accepts_unsealed: sealing.accepts_unsealed(),
         sends_unsealed: sealing.sends_unsealed(),
+        processor_lacks: in_use.cipher().missing_instructions().map(str::to_owned),
     }
 }
 

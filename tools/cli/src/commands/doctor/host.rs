@@ -20,6 +20,7 @@ pub fn checks(info: &Info, pid: Option<u32>) -> Vec<Check> {
         most.map(|most| receive_buffer(wanted, info.socket.receive_buffer_bytes, most)),
         limits.as_deref().and_then(open_files_max).map(|max| open_files(max, clients)),
         clock.map(|source| clock_source(source.trim())),
+        info.seal.as_ref().map(|seal| cipher(&seal.suite, seal.processor_lacks.as_deref())),
     ]
     .into_iter()
     .flatten()
@@ -81,6 +82,20 @@ fn clock_source(source: &str) -> Check {
     )
 }
 
+/// Checks whether the agent's processor has the instructions for its cipher.
+fn cipher(suite: &str, lacks: Option<&str>) -> Check {
+    let Some(lacks) = lacks else {
+        return Check::ok("cipher", format!("the processor has the instructions for {suite}"));
+    };
+    let or_other_key =
+        if lacks == "AVX" { ", or change to a key from `bruit keygen --cipher aes-256-gcm`" } else { "" };
+    Check::warning(
+        "cipher",
+        format!("the processor has no {lacks} instructions, so {suite} is many times slower"),
+        format!("give a virtual machine the processor type `host` or `x86-64-v3`{or_other_key}"),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use bruit_agent::protocol::status::Severity;
@@ -104,6 +119,8 @@ mod tests {
         assert_eq!(severity(open_files(100, 64)), (Severity::Warning, "files"));
         assert_eq!(severity(clock_source("tsc")), (Severity::Ok, "clock"));
         assert_eq!(severity(clock_source("hpet")), (Severity::Warning, "clock"));
+        assert_eq!(severity(cipher("AEGIS-128L", None)), (Severity::Ok, "cipher"));
+        assert_eq!(severity(cipher("AEGIS-128L", Some("AVX"))), (Severity::Warning, "cipher"));
     }
 
     #[test]
