@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bruit::net::{Builder, Delivery, Handle, Incoming, Shutdown, View};
+use bruit::net::{Builder, Delivery, Handle, Incoming, Shutdown, Subscription, View};
 use bruit::owners::Shards;
 use bruit::seal::Key;
 use bruit::testing::Network;
@@ -91,6 +91,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         _ => None,
     });
     assert_eq!(payload.ok_or("no rumor")?, b"EURUSD 1.0842");
+
+    // Subscribers.
+    let orders = Topic::new("orders");
+    let mut subscriber = a.subscriber(Subscription::to([orders]).order(Order::Origin).with_own_rumors())?;
+    a.publish(orders, Class::Urgent, b"buy 10")?;
+
+    let Some(Delivery::Rumor(rumor)) = subscriber.next(TIMEOUT) else { return Err("no rumor".into()) };
+    assert_eq!(rumor.payload, b"buy 10");
 
     // Events and notices.
     let is_b_up = |incoming| matches!(incoming, Incoming::Event(Event::Up(member)) if member.id == b.id());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bruit::internals::wire::{Kind, RawPing, RawPingRequest, RawRumorSync, Rumor};
+use bruit::internals::wire::{Batch, Kind, RUMOR_HEAD, RawPing, RawPingRequest, RawRumorSync, contents_of};
 use bruit::{
     Class, Config, Limits, Node, NodeId, Order, Params, Question, QuestionEvent, QuestionId, QuestionLimits, RumorId,
     Span, Topic,
@@ -64,9 +64,11 @@ fn listen(network: &mut Network<'_>, limits: &Limits) {
 
 /// Lets the first puppet pass on rumors, in datagrams that arrive together.
 fn pass_on(network: &mut Network<'_>, ids: impl Iterator<Item = (u32, u64)>, payload: &[u8]) {
+    let mut room = vec![0; RUMOR_HEAD + payload.len()];
+    let contents = contents_of(&mut room, [(Topic::from_u64(1), payload)]);
     let rumor = |(origin, sequence): (u32, u64)| {
         let id = RumorId { origin: NodeId::from_name(&format!("origin{origin}")), boot: 1, sequence };
-        Rumor { id, topic: Topic::from_u64(1), class: Class::Normal, age_us: 90, hops: 1, asks: false, payload }
+        Batch { id, class: Class::Normal, age_us: 90, hops: 1, asks: false, contents }
     };
     let mut rumors = ids.map(rumor).peekable();
     while rumors.peek().is_some() {

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use bruit::internals::Rng;
 use bruit::internals::wire::{
-    Binding, Claim, Datagram, Header, Kind, MIN_MAX_DATAGRAM, OVERHEAD, OVERHEAD_SEALED, Profile, RawAck, RawClaim,
-    RawPing, RawPingRequest, RawRumor, Rumor, SECTION_HEADER, Section, State, Writer,
+    Binding, Claim, Datagram, Header, Kind, MIN_MAX_DATAGRAM, OVERHEAD, OVERHEAD_SEALED, Profile, RUMOR_HEAD, RawAck,
+    RawBatch, RawClaim, RawPing, RawPingRequest, SECTION_HEADER, Section, State, Writer, contents_of,
 };
 use bruit::seal::{Key, Keyring, Sealing};
 use bruit::{
@@ -30,8 +30,9 @@ pub const CLAIMS_BESIDE_ACK: usize =
 
 /// The length of a rumor's payload in bytes.
 pub const RUMOR_BYTES: usize = 64;
-/// The number of rumors with payloads of [`RUMOR_BYTES`] that fill one datagram.
-pub const RUMORS_IN_FULL: usize = (DATAGRAM - OVERHEAD - SECTION_HEADER) / (size_of::<RawRumor>() + RUMOR_BYTES);
+/// The number of rumors with payloads of [`RUMOR_BYTES`] that fill one datagram, if each is a batch of its own.
+pub const RUMORS_IN_FULL: usize =
+    (DATAGRAM - OVERHEAD - SECTION_HEADER) / (size_of::<RawBatch>() + RUMOR_HEAD + RUMOR_BYTES);
 
 const LABEL: &str = "bench";
 const PORT: u16 = 4_100;
@@ -396,18 +397,21 @@ impl Cluster {
             let from = (*next as usize / RUMORS_IN_FULL + 7) % self.peers.len();
             *next = numbers.end;
             let len = self.write(from, false, |peers, writer| {
-                for number in numbers {
+                let (mut number, mut room) = (numbers.start, [0; DATAGRAM]);
+                while number < numbers.end {
                     let (turn, nth) = (number / row, number % row);
                     let origin = &peers[turn as usize % origins];
                     let sequence = turn / origins as u64 * row + nth + 1;
-                    let rumor = Rumor {
+                    let in_a_row = (row - nth).min(numbers.end - number);
+                    number += in_a_row;
+                    let rumors = (0..in_a_row).map(|_| (Topic::from_u64(1), &[0x5a; RUMOR_BYTES][..]));
+                    let rumor = bruit::internals::wire::Batch {
                         id: RumorId { origin: origin.id, boot: origin.boot.tag(), sequence },
-                        topic: Topic::from_u64(1),
                         class: Class::Urgent,
                         age_us: 90,
                         hops: 1,
                         asks: false,
-                        payload: &[0x5a; RUMOR_BYTES],
+                        contents: contents_of(&mut room, rumors),
                     };
                     assert!(rumor.write(writer), "they fit");
                 }

@@ -109,6 +109,7 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
         | Refusal::NotReady
         | Refusal::BehindFold
         | Refusal::RumorsWait { .. }
+        | Refusal::TooManySubscribers { .. }
         | Refusal::TooManyTopics { .. }
         | Refusal::StateFull { .. }
         | Refusal::OtherRule { .. }

@@ -57,19 +57,6 @@ impl<T: Copy> Ring<T> {
         true
     }
 
-    /// Appends `count` items with stale values and returns them, so that the caller can overwrite them. Returns `None`
-    /// and changes nothing unless the next `count` positions are free, adjacent, and have held items before.
-    #[must_use]
-    pub fn append(&mut self, count: usize) -> Option<&mut [T]> {
-        if self.len + count > self.capacity {
-            return None;
-        }
-        let position = self.position(self.len);
-        let items = self.items.get_mut(position..position + count)?;
-        self.len += count;
-        Some(items)
-    }
-
     fn push_at_new_position(&mut self, item: T) {
         debug_assert!(self.position(self.len) == self.items.len() && self.items.len() < self.items.capacity());
         self.items.push(item);

@@ -47,6 +47,23 @@ impl<S: Slot, const RANKED: bool> Tree<S, RANKED> {
         self.root = Some(self.forest.root_of(self.root.unwrap_or(slot)));
     }
 
+    /// Adds a slot right after one that the tree has. That takes constant time on average.
+    pub fn insert_after(&mut self, slot: S, before: S) {
+        debug_assert!(!self.contains(slot) && self.contains(before));
+        let (mut parent, mut side) = (before.to_number() + 1, RIGHT);
+        while let child @ 1.. = self.forest.node(parent)[side] {
+            parent = child;
+            side = LEFT;
+        }
+        self.forest.add_leaf(slot.to_number() + 1, parent, side);
+        self.root = self.root.map(|root| self.forest.root_of(root));
+    }
+
+    /// Returns the slot that follows one of the tree.
+    pub fn next(&self, slot: S) -> Option<S> {
+        self.forest.next(slot)
+    }
+
     /// Removes a slot, if the tree has it.
     pub fn remove(&mut self, slot: S) {
         let other = self.forest.remove(slot);
@@ -131,6 +148,11 @@ impl<S: Slot, const RANKED: bool> Forest<S, RANKED> {
             (parent, side) = (at, usize::from(is_before(S::from_number(at - 1))));
             at = self.node(parent)[side];
         }
+        self.add_leaf(new, parent, side);
+    }
+
+    /// Hangs a new node below `parent`, and moves it up as far as its priority demands.
+    fn add_leaf(&mut self, new: Link, mut parent: Link, side: usize) {
         self.attach(new, parent, side);
         self.recount_to_root(new);
         while parent != 0 && scatter(new) > scatter(parent) {

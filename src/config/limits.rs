@@ -65,8 +65,7 @@ pub struct Limits {
     /// requests of others cannot crowd out this node's own probes.
     pub outbox: u32,
     /// The maximum number of unread events. Default: 1,024. Beyond this limit, newer events are lost, and one
-    /// [`Event::Resync`](crate::Event::Resync) says how many. Rumors that were held back for their
-    /// [order](crate::Order::Origin) do not count, since [`Limits::rumors`] bounds them.
+    /// [`Event::Resync`](crate::Event::Resync) says how many. Rumors do not count, since [`Limits::rumors`] bounds them.
     pub events: u32,
     /// The maximum number of seeds. Default: 16. Addresses that this node learns, such as those of lost members, use the
     /// rest of this room, and four more entries. Beyond this limit, a new seed replaces one that has not answered for
@@ -84,16 +83,17 @@ pub struct Limits {
     /// for each origin, and at most 256.
     pub origins: u32,
     /// The number of sequence numbers that this node tracks for each origin (a member that publishes rumors), from the
-    /// first missing rumor on: a multiple of 64. Default: 4,096. If the origin publishes more rumors than this before
+    /// first missing rumor on: a multiple of 64. Default: 65,536. If the origin publishes more rumors than this before
     /// the missing one arrives, the missing one is reported as lost. A sixteenth of [`origins`](Self::origins), and at
     /// least 64 of them, can use more than 64 of these numbers at the same time. The others fetch such rumors later.
     pub rumor_window: u32,
-    /// The maximum number of retained rumors, of all origins together. Default: 4,096. Beyond this limit, the oldest
-    /// rumor is dropped. But if this node still has to send that rumor to more members, it refuses to publish a new
-    /// one, see [`Refusal::RumorsWait`](crate::Refusal::RumorsWait).
+    /// The maximum number of retained batches of rumors, of all origins together. A batch has up to 64 rumors that were
+    /// published together. Default: 4,096. Beyond this limit, the oldest batch is dropped. Fast publishers wait, so that
+    /// this node has forwarded and delivered their rumors by then.
     pub rumors: u32,
-    /// The maximum length of all retained payloads together, in bytes. Default: 1 MiB. Beyond this limit, the oldest
-    /// rumors are dropped or new ones refused, as for [`Limits::rumors`].
+    /// The maximum length of all retained rumors together, in bytes. Each takes 2 bytes more than its payload, or 10 if its
+    /// topic differs from that of the one before. Default: 4 MiB. Beyond this limit, the oldest ones are dropped, as for
+    /// [`Limits::rumors`]. A quarter of it may be under way from one publisher, so raise it for fast links with long round trips.
     pub rumor_bytes: u32,
     /// The maximum length of a rumor's payload in bytes. Default: 1,024. A longer one is refused when it is published
     /// here, and dropped when it arrives from another node.
@@ -151,9 +151,9 @@ impl Default for Limits {
             seeds: 16,
             book: 64,
             origins: ORIGINS,
-            rumor_window: 4_096,
+            rumor_window: 1 << 16,
             rumors: 4_096,
-            rumor_bytes: 1 << 20,
+            rumor_bytes: 4 << 20,
             rumor_payload: 1_024,
             topics: 64,
             state_owners: 1_280,

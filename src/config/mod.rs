@@ -376,8 +376,8 @@ pub struct Config {
     /// sooner and take more of the link.
     ///
     /// The limit keeps a flood of rumors from filling the link, where it would displace probes and the traffic of other
-    /// programs. While this limit and `datagrams_per_second` have the defaults of a LAN, the event loop lets a stream of
-    /// rumors exceed them as long as it loses almost nothing. Any other value is a ceiling for streams too.
+    /// programs. While this limit and `datagrams_per_second` have the defaults of a LAN, they do not apply to a stream of
+    /// rumors, whose links control their congestion. Any other value is a ceiling for streams too.
     pub bytes_per_second: u32,
     /// The time for which a dead or departed member stays in the member table. Default: 10 min (LAN), 1 h (WAN), 1 min
     /// (local). With a higher value, dead members use up the table for longer. Afterwards the node still remembers the

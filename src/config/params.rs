@@ -94,8 +94,6 @@ pub struct Params {
     pub(crate) questions: Option<QuestionLimits>,
     /// The second cluster whose label the node accepts from its start on.
     pub(crate) accepted_cluster: Option<ClusterKey>,
-    /// See [`Params::with_waiting_rumors`].
-    pub(crate) rumors_wait: bool,
     pub(crate) admit: Option<AdmitRule>,
     /// Whether the event loop leaves the node idle at its start, because no seed has an address yet.
     #[cfg(feature = "net")]
@@ -233,7 +231,6 @@ impl Params {
             has_made_key: false,
             questions: Some(QuestionLimits::default()),
             accepted_cluster: None,
-            rumors_wait: false,
             admit: None,
             #[cfg(feature = "net")]
             starts_idle: false,
@@ -317,14 +314,6 @@ impl Params {
     #[must_use]
     pub fn with_accepted_cluster(self, label: &str) -> Self {
         Self { accepted_cluster: Some(ClusterKey::from_label(label)), ..self }
-    }
-
-    /// Lets all rumors wait in the store while the reader has no room for them, as those do that were held back for
-    /// their order. A slow reader then loses the oldest rumors, and only when they are evicted. The agent uses this.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_waiting_rumors(self) -> Self {
-        Self { rumors_wait: true, ..self }
     }
 
     /// Lets the program refuse nodes by their name, address, zone and tags: `rule` returns whether one may join. It runs

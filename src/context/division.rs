@@ -38,21 +38,14 @@ impl Division {
 
     /// Whether this event loop needs a timer.
     pub(crate) const fn needs(&self, timer: Timer) -> bool {
-        use Timer::{Gossip, HeldRumors, RumorPush, RumorWalk, Rumors, StreamHoles, StreamTails, Sweeps};
+        use Timer::{Gossip, RumorPush, RumorWalk, Rumors, StreamHoles, StreamTails, Streams, Sweeps};
         !self.only_rumors
-            || matches!(
-                timer,
-                Gossip | Rumors | RumorWalk | RumorPush | StreamHoles | StreamTails | HeldRumors | Sweeps
-            )
+            || matches!(timer, Gossip | Rumors | RumorWalk | RumorPush | StreamHoles | StreamTails | Streams | Sweeps)
     }
 
     /// Whether this event loop emits `event`. Only the first loop emits events about members.
     pub(crate) const fn reports(&self, event: &Event) -> bool {
-        !self.only_rumors
-            || matches!(
-                event,
-                Event::Rumor(_) | Event::RumorsLost { .. } | Event::TableFull { capacity: Capacity::Origins, .. }
-            )
+        !self.only_rumors || matches!(event, Event::TableFull { capacity: Capacity::Origins, .. })
     }
 
     /// Returns the fingerprints (members, replicated state) for a datagram's header. An event loop that handles only
@@ -66,11 +59,12 @@ const fn is_about_rumors(message: &Message) -> bool {
     matches!(
         message,
         Message::Gossip { .. }
-            | Message::Rumors
+            | Message::Rumors { .. }
+            | Message::Poll { .. }
+            | Message::Report { .. }
             | Message::RumorWants { .. }
             | Message::StreamWants { .. }
-            | Message::StreamTails
-            | Message::RumorSupply { .. }
+            | Message::StreamTails { .. }
             | Message::RumorFeedback { .. }
             | Message::RumorSync
             | Message::RumorPage { .. }

@@ -108,20 +108,22 @@ messages! {
     /// Profiles that the receiver has requested or needs.
     ProfileReply Alone,
 
-    /// New rumors that are forwarded at once.
-    Rumors WithUpdates,
+    /// The next rumors of the link to an event loop of the receiver: requested ones, or new ones.
+    Rumors { event_loop: u8 } WithUpdates,
+    /// Asks an event loop of the receiver for an ack, and for the progress of streams.
+    Poll { event_loop: u8 } Bare,
+    /// The ack and the progress for an event loop of the receiver.
+    Report { event_loop: u8 } Bare,
     /// A digest that shows which rumors this node itself has published. The receiver is a member of another zone.
     OwnDigest Alone,
     /// Requests the missing rumors of one publisher (origin). `origin` is its slot in the table of origins.
     RumorWants { origin: OriginSlot } WithUpdates,
-    /// Requests certain rumors of a stream, and with them its later ones. `base` and `which` are as in `RumorSupply`.
-    StreamWants { origin: OriginSlot, base: u64, which: u64 } Alone,
+    /// Requests the `count` rumors of a stream that follow the sequence number `base`.
+    StreamWants { origin: OriginSlot, base: u64, count: u32 } Alone,
     /// A tail loss probe: the digests of the streams that this node pushes to the receiver, and that have paused.
-    StreamTails Alone,
-    /// Requested rumors of one publisher. Bit `n` of `which` stands for the sequence number `base + 1 + n`.
-    RumorSupply { origin: OriginSlot, base: u64, which: u64 } Alone,
-    /// Tells a sender which of its rumors were duplicates. `base` and `which` are as in `RumorSupply`.
-    RumorFeedback { origin: OriginSlot, base: u64, which: u64 } WithUpdates,
+    StreamTails { event_loop: u8 } Alone,
+    /// Tells a sender which of its rumors were duplicates. `base` and `count` are as in `StreamWants`.
+    RumorFeedback { origin: OriginSlot, base: u64, count: u32 } WithUpdates,
     /// Asks which rumors the receiver has from each publisher. The answer is a `RumorPage`.
     RumorSync WithUpdates,
     /// Answers a `RumorSync`: which rumors this node has from each publisher, from the id `from` on, in one datagram.
@@ -182,6 +184,18 @@ impl Message {
         matches!(self, Self::PaddedPing { ping: PaddedPing { unfragmented: true, .. } })
     }
 
+    /// Returns the event loop of the receiver that gets the message.
+    pub(crate) const fn event_loop(&self) -> u8 {
+        let (Self::Rumors { event_loop }
+        | Self::Poll { event_loop }
+        | Self::Report { event_loop }
+        | Self::StreamTails { event_loop }) = self
+        else {
+            return 0;
+        };
+        *event_loop
+    }
+
     /// Whether the message answers a ping or a ping request.
     pub(crate) const fn is_answer(&self) -> bool {
         matches!(self, Self::Ack { .. } | Self::Nack { .. })
@@ -206,7 +220,7 @@ pub(crate) enum SendMode {
     /// Sent even if the budgets are used up or the driver is congested, with other content piggybacked: probes, their
     /// answers, leave messages, and votes for majority leases (fences).
     Immediate,
-    /// Sent like `Immediate`, but without other content: fast pings and their acks.
+    /// Sent like `Immediate`, but without other content: fast pings, the polls of links, and their answers.
     Bare,
     /// Sent within the budgets, with other content piggybacked.
     WithUpdates,

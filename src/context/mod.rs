@@ -4,6 +4,7 @@
 //! also queue messages, events and timers, count, draw random numbers and spend budgets, but nothing else.
 
 mod budgets;
+pub(crate) mod deliveries;
 mod differences;
 mod division;
 mod event_queue;
@@ -16,7 +17,6 @@ mod timers;
 pub(crate) use budgets::tenth_at_once;
 pub(crate) use differences::{FingerprintKind, FingerprintPair};
 pub(crate) use division::Division;
-pub(crate) use event_queue::Events;
 pub(crate) use messages::{Extension, Message, PaddedPing, QueuedExtension, SendMode};
 pub(crate) use outbox::{Outbox, Outgoing, Receiver};
 pub(crate) use read_only::{NodeAccess, PhaseAccess};
@@ -35,7 +35,9 @@ use crate::life::Life;
 use crate::measure::{Counters, Histogram, NodeHistograms, Refused};
 use crate::types::{BootId, ClusterKey, HashKey, Instant, Name, NodeId, Phase, Rng, Span};
 use budgets::{Budgets, StrangerBudget};
+use deliveries::Deliveries;
 use differences::Differences;
+use event_queue::Events;
 use read_only::ReadOnly;
 use reports::{Implausible, SettingNotices};
 use timers::TimerKeys;
@@ -61,6 +63,7 @@ pub(crate) struct Context {
     /// The messages that wait to be sent.
     pub outbox: Outbox,
     pub events: Events,
+    pub deliveries: Deliveries,
     pub notices: Ring<Notice>,
     /// The number of notices for which there was no room.
     notices_lost: u64,
@@ -109,7 +112,8 @@ impl Context {
             now: me.started_at,
             life: ReadOnly(Life::default()),
             congested: false,
-            events: Events::new(limits, params.rumors_wait),
+            events: Events::new(limits),
+            deliveries: Deliveries::new(limits),
             notices: Ring::new(Notice::QUEUED),
             notices_lost: 0,
             counters: Counters::default(),
@@ -171,6 +175,7 @@ impl Context {
             + Deadlines::memory_bytes(TimerKeys::new(limits).count())
             + Outbox::memory_bytes(limits.outbox as usize)
             + Events::memory_bytes(limits)
+            + Deliveries::memory_bytes(limits)
             + Ring::<Notice>::memory_bytes(Notice::QUEUED)
             + NodeHistograms::COUNT * Histogram::memory_bytes()
     }

@@ -133,8 +133,8 @@ pub(crate) enum Timer {
     RumorHandover,
     /// Ask members for the ages of the entries whose age rests on a wall clock.
     AgeCheck,
-    /// Deliver more of the rumors that were held back behind a gap.
-    HeldRumors,
+    /// Repeat the polls of links and streams that wait, and leave slow members behind.
+    Streams,
     /// Free more slots of the member table, in order to join again.
     Emptying,
     /// Take the next step of the walks over the member table.
@@ -168,7 +168,7 @@ fixed_timers! {
     Probe Gossip Settle Reconnect Join Leave CatchUp Rumors RumorWalk StateWork StateWalk
     Survey StateResend Averages StateComparison RumorPush Admission StateFetch StatePush Fence Contest
     Release Zones Predecessor Greet StateCheck Recall Fold Questions FastWatch StreamHoles StreamTails
-    RumorHandover AgeCheck HeldRumors Emptying Sweeps CutOff Keeping
+    RumorHandover AgeCheck Streams Emptying Sweeps CutOff Keeping
 }
 
 impl Context {

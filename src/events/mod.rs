@@ -241,7 +241,7 @@ mod forms {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let Fields { id, topic, class, age, hops, len } = Fields::deserialize(deserializer)?;
             // No store has this index.
-            Ok(Self { id, topic, class, age, hops, len, index: u32::MAX })
+            Ok(Self { id, topic, class, age, hops, len, index: u32::MAX, offset: 0 })
         }
     }
 }
@@ -308,13 +308,16 @@ pub struct RumorRef {
     /// for each hop. A hop counts as zero while its receiver has not measured the round-trip time.
     pub age: Span,
     /// The number of hops that the rumor took to this node: 1 if it came straight from its origin, 0 if this node is
-    /// the origin. Numbers above 255 are given as 255.
+    /// the origin. Numbers above 128 are given as 128.
     pub hops: u8,
     /// The length of the payload in bytes.
     pub len: u16,
-    /// The index of the rumor in the store of the node that returned this description.
+    /// The index of the rumor's batch in the store of the node that returned this description.
     #[cfg_attr(feature = "serde", serde(skip))]
     pub(crate) index: u32,
+    /// The offset of the payload in that batch.
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub(crate) offset: u16,
 }
 
 /// A key whose value has changed. [`Node::state_at`](crate::Node::state_at) returns the value as long as it is the

@@ -105,14 +105,12 @@ pub trait NodeHooks {
     fn is_amid_unset(&self) -> bool;
     fn member_at(&self, slot: MemberSlot) -> Option<MemberView<'_>>;
     fn member_slots(&self) -> impl Iterator<Item = MemberSlot>;
-    fn pace_rumor(&mut self, now: Instant) -> Option<Instant>;
     fn poll_changed_entry(&mut self) -> Option<(u32, Option<MemberEntry<'_>>)>;
     fn seats(&self) -> Option<(Seat, &Seating)>;
     fn set_pace(&mut self, step: u32, pause: Span);
     fn set_questions_at_once(&mut self, now: Instant, topic: &str, at_once: u16);
     fn settle_time(&self) -> Span;
     fn skip_packets(&mut self, count: u64);
-    fn use_flow_control(&mut self);
     fn watched(&self) -> impl Iterator<Item = NodeId>;
     fn watches_all_keys(&self) -> bool;
 }
@@ -163,10 +161,6 @@ impl NodeHooks for Node {
         self.member_slots()
     }
 
-    fn pace_rumor(&mut self, now: Instant) -> Option<Instant> {
-        self.pace_rumor(now)
-    }
-
     fn poll_changed_entry(&mut self) -> Option<(u32, Option<MemberEntry<'_>>)> {
         self.poll_changed_entry()
     }
@@ -189,10 +183,6 @@ impl NodeHooks for Node {
 
     fn skip_packets(&mut self, count: u64) {
         self.skip_packets(count);
-    }
-
-    fn use_flow_control(&mut self) {
-        self.use_flow_control();
     }
 
     fn watched(&self) -> impl Iterator<Item = NodeId> {

@@ -16,7 +16,9 @@ pub use crate::wire::sections::probes::{NackReason, RawAck, RawLeave, RawNack, R
 pub use crate::wire::sections::rumor_repair::{
     Digest, RawDigest, RawRumorIds, RawRumorPage, RawRumorSync, RumorIds, RumorPage,
 };
-pub use crate::wire::sections::rumors::{RawRumor, Rumor, Rumors};
+pub use crate::wire::sections::rumors::{
+    BATCH_MAX, Batch, Batches, Contents, RUMOR_HEAD, RawBatch, rumor_len, write_rumor,
+};
 pub use crate::wire::sections::state_page::{
     Draft, KEY_MAX, Nature, RawStatePage, STATE_ENTRY_MAX, STORED_KEY_MAX, StateEntries, StateEntry, StateHead,
     StatePage,
@@ -31,3 +33,25 @@ pub use crate::wire::sections::updates::{Claim, PROTOCOL, Profile, Profiles, Raw
 pub use crate::wire::sections::writer::Writer;
 pub use crate::wire::sections::{Kind, RawExtension, SECTION_HEADER, Section, Sections};
 pub use crate::wire::{MAX_MAX_DATAGRAM, MIN_MAX_DATAGRAM};
+
+use crate::types::{RumorId, Topic};
+
+/// Writes rumors into `room`, and returns them as the contents of a batch.
+///
+/// # Panics
+/// If there is none, or if they do not fit.
+pub fn contents_of<'a>(room: &mut [u8], rumors: impl IntoIterator<Item = (Topic, &'a [u8])>) -> Contents<'_> {
+    let mut rumors = rumors.into_iter().peekable();
+    let first = rumors.peek().expect("a batch has a rumor").0;
+    let (mut len, mut before) = (0, first);
+    for (topic, payload) in rumors {
+        len += write_rumor(&mut room[len..], Some(topic).filter(|topic| *topic != before), payload);
+        before = topic;
+    }
+    Contents::leading(first, &room[..len], BATCH_MAX, usize::MAX)
+}
+
+/// Returns the ids of all rumors in a section.
+pub fn rumor_ids(batches: Batches<'_>) -> impl Iterator<Item = RumorId> {
+    batches.flat_map(|batch| (batch.id.sequence..=batch.last()).map(move |sequence| RumorId { sequence, ..batch.id }))
+}

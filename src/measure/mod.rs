@@ -202,6 +202,8 @@ counters! {
     rumors_told,
     /// How often the eager push of rumors had to wait because a budget was spent.
     rumors_held_back,
+    /// How often this node has stopped waiting for a member that was too slow for a stream.
+    members_left_behind,
     /// Rumors sent to members that asked for them.
     rumors_supplied,
     /// Requests for missing rumors. Each request is for the rumors of one node.

@@ -484,10 +484,8 @@ impl ChosenParams {
     /// Puts the parts together, and checks that they agree.
     fn build(&self) -> Result<Params, ConfigError> {
         let mut params = Params { admit: self.admit.clone(), ..Params::new(&self.config, &self.limits)? };
-        if let Some(Params { zone_links, questions, accepted_cluster, rumors_wait, has_made_key, .. }) =
-            self.others.clone()
-        {
-            params = Params { zone_links, questions, accepted_cluster, rumors_wait, has_made_key, ..params };
+        if let Some(Params { zone_links, questions, accepted_cluster, has_made_key, .. }) = self.others.clone() {
+            params = Params { zone_links, questions, accepted_cluster, has_made_key, ..params };
         }
         params.may_be_unsealed = self.may_be_unsealed;
         if let Some(sealing) = self.sealing.clone() {

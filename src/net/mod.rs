@@ -70,7 +70,7 @@ pub use error::{CommandError, SetSealingError, SetTagsError, StartError};
 pub use event_loop::{Loop, Loops, start, start_with, start_with_data_dir};
 pub use handle::{
     Answers, Asked, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, MemberKeys, Questions,
-    RumorReader, Shutdown,
+    RumorReader, Shutdown, Subscriber, Subscription,
 };
 #[cfg(feature = "metrics")]
 pub use metrics::Metrics;

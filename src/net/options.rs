@@ -52,19 +52,18 @@ pub struct Options {
     /// [`Handle::next_change`](super::Handle::next_change). Default: 1,024. When the queue is full, newer changes are
     /// lost, and one [`Change::Resync`](super::Change::Resync) says how many: read the watched keys again.
     pub changes: usize,
-    /// The number of rumors that may wait until the program reads them, as with
-    /// [`Handle::next_rumor`](super::Handle::next_rumor). Default: 8,192. When the queue is full, newer rumors are lost
-    /// to the reader, and one [`Delivery::Resync`](super::Delivery::Resync) says how many. Retained rumors can be read
-    /// again. Each [event loop](super::Loops) of the node has such a queue. Rumors that were held back for their
-    /// [order](crate::Order::Origin) wait for room, as long as they are retained.
+    /// The number of rumors of the greatest length that may wait until the program reads them, as with
+    /// [`Handle::next_rumor`](super::Handle::next_rumor). Many more short ones fit. Default: 8,192. Publishers wait for a
+    /// reader that keeps up. For a slower one, newer rumors are lost when the queue is full, and one
+    /// [`Delivery::Resync`](super::Delivery::Resync) says how many. Retained rumors can be read again. Each
+    /// [event loop](super::Loops) has such a queue, and one for each [`Subscriber`](super::Subscriber).
     ///
-    /// With a longer queue readers may pause for longer. Each slot of the queue has room for
-    /// [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes. It takes physical memory only once it has been
-    /// used. A slot uses only 128 bytes if its payloads never exceed 72 bytes, or if about 1,024 rumors wait at most.
+    /// With a longer queue readers may pause for longer. Beyond its first MiB, it takes physical memory only once a reader
+    /// has fallen so far behind.
     pub rumors: usize,
-    /// The number of publications that may wait for the event loop. Default: 256. When the queue is full,
-    /// [`Handle::publish`](super::Handle::publish) waits for room, and `try_publish` fails. A longer queue
-    /// accepts longer bursts. Each slot has [`Limits::rumor_payload`](crate::Limits::rumor_payload) bytes.
+    /// The number of publications of the greatest length that may wait for the event loop. Many more short ones fit.
+    /// Default: 256. When the queue is full, [`Handle::publish`](super::Handle::publish) waits for room, and `try_publish`
+    /// fails. A longer queue accepts longer bursts.
     pub publications: usize,
 }
 

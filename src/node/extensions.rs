@@ -8,7 +8,7 @@
 pub use crate::fences::messages::{seating, vote, vote_request};
 pub use crate::members::messages::{keys_kept, padding};
 pub use crate::questions::messages::{question_offer, question_piece, question_status};
-pub use crate::rumors::messages::{loops, rumor_ends, rumor_start};
+pub use crate::rumors::messages::{loops, polls, rumor_ends, rumor_start};
 pub use crate::state::messages::{fold_notes, fold_request, fold_vote, state_fetch, state_piece, survey_of_logs};
 
 use zerocopy::{Immutable, IntoBytes};
@@ -96,8 +96,14 @@ extensions! {
         vote::OwnVote => node.with_fences(|fences, _, _| fences.write_vote(content, writer));
     /// The number of event loops of the sender. The receiver can send rumors straight to the one that handles them.
     Loops(&'a loops::RawLoops) = (loops::CODE, "loops")
-        => node.rumors.on_loops(sender, *body),
+        => node.rumors.on_loops(&mut node.cx, sender, *body),
         loops::RawLoops => write_record(writer, code, content);
+    /// Asks for an ack of the rumors that were sent on a link, and for the progress of streams.
+    Poll(polls::Poll<'a>) = (polls::POLL_CODE, "poll")
+        => node.rumors.on_poll(&mut node.cx, &node.members, sender, &body);
+    /// The ack of a link, and the progress of streams.
+    Report(polls::Report<'a>) = (polls::REPORT_CODE, "report")
+        => node.rumors.flow.on_report(&node.rumors.origins, &mut node.cx, &node.members, sender, &body);
     /// The agreed list of voters, and the state of the Paxos instance that decides the next list.
     Seating(seating::SeatingSection<'a>) = (seating::CODE, "seating")
         => node.with_fences(|fences, cx, members| fences.on_seating(cx, members, sender, &body)),
@@ -185,7 +191,16 @@ impl ExtensionKind {
 
     /// Whether event loops that handle only rumors process sections of this kind.
     const fn is_about_rumors(self) -> bool {
-        matches!(self, Self::RumorStartRequest | Self::RumorStart | Self::RumorEnds | Self::RumorEndsRequest)
+        matches!(
+            self,
+            Self::Loops
+                | Self::Poll
+                | Self::Report
+                | Self::RumorStartRequest
+                | Self::RumorStart
+                | Self::RumorEnds
+                | Self::RumorEndsRequest
+        )
     }
 
     /// Returns the kind with this code.

@@ -302,11 +302,8 @@ impl Node {
             Input::Leave => self.on_leave(),
             Input::Remove(id) => self.on_remove_command(id),
             Input::Publish(publication) => self.rumors.on_publish(&mut self.cx, &self.members, &publication),
-            Input::Subscribe { topic, order } => self.rumors.on_subscribe(&mut self.cx, topic, order),
-            Input::Unsubscribe { topic } => {
-                self.rumors.subscriptions.remove(topic);
-                Ok(())
-            }
+            Input::Subscribe { topic, order } => self.change_interest(topic, |interest| interest.own = Some(order)),
+            Input::Unsubscribe { topic } => self.change_interest(topic, |interest| interest.own = None),
             Input::Write(write) => self.states.on_write(&mut self.cx, &self.members, &write),
             Input::WriteShared(write) => write.apply(&mut self.states, &mut self.cx, &self.members, None),
             Input::ResetState => {
@@ -376,15 +373,9 @@ impl Node {
         event
     }
 
-    /// Returns the next of the deliveries that wait in the store.
+    /// Returns the next rumor, or report of lost ones.
     pub(crate) fn poll_waiting_delivery(&mut self) -> Option<Event> {
-        if self.cx.events.has_waiting() { self.rumors.next_waiting(&mut self.cx) } else { None }
-    }
-
-    /// Returns the queue of events, for a driver that takes rumors only as its reader has room.
-    #[cfg(feature = "net")]
-    pub(crate) fn events(&mut self) -> &mut crate::context::Events {
-        &mut self.cx.events
+        if self.cx.deliveries.is_empty() { None } else { self.rumors.next_event(&mut self.cx) }
     }
 
     /// Returns the next unread notice.

@@ -35,13 +35,12 @@ impl Node {
             self.on_late_timers();
         }
         self.states.jobs.refill();
-        let (mut has_work, mut has_held_rumors, mut has_sweeps) = (false, false, false);
+        let (mut has_work, mut has_sweeps) = (false, false);
         let mut budget = self.states.jobs.step();
         // The bound guarantees termination. Few timers are due again at once.
         for _ in 0..2 * (self.cx.timer_count() + self.cx.params.limits.members as usize) {
             let Some((due, timer)) = self.cx.pop_due(&self.access) else { break };
             has_work |= timer == Timer::StateWork;
-            has_held_rumors |= timer == Timer::HeldRumors;
             has_sweeps |= timer == Timer::Sweeps;
             self.on_timer(due, timer);
             budget.spend(cost_of(timer));
@@ -54,9 +53,6 @@ impl Node {
             self.yielded_at == now || self.poll_timeout().is_none_or(|next| next > now),
             "no timer is due at once for ever"
         );
-        if has_held_rumors && self.cx.phase() != crate::Phase::Left {
-            self.rumors.continue_releases(&mut self.cx);
-        }
         if has_sweeps && self.cx.phase() != crate::Phase::Left {
             continue_sweeps(&mut self.cx, &mut self.members);
             self.report_changes();
@@ -107,9 +103,10 @@ impl Node {
             Timer::Rumors => self.rumors.on_rumors_timer(&mut self.cx, &self.members),
             Timer::StreamHoles => self.rumors.on_holes_timer(&mut self.cx, &self.members),
             Timer::StreamTails => self.rumors.on_tails_timer(&mut self.cx, &self.members),
+            Timer::Streams => self.rumors.flow.on_streams_timer(&mut self.rumors.origins, &mut self.cx, &self.members),
             Timer::RumorWalk => self.rumors.on_rumor_walk_timer(&mut self.cx, &self.members),
             // The jobs take one step in each tick, after all other timers.
-            Timer::StateWork | Timer::HeldRumors | Timer::Emptying | Timer::Sweeps => {}
+            Timer::StateWork | Timer::Emptying | Timer::Sweeps => {}
             Timer::AgeCheck => {
                 let is_stranded = self.minority().is_some();
                 self.states.on_age_check_timer(&mut self.cx, &self.members, is_stranded);

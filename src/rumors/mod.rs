@@ -1,7 +1,8 @@
 //! Rumors: the messages that programs broadcast. Each member delivers each rumor once, or reports it as lost.
 //!
-//! A rumor comes from `publish` or `receive`, is retained in `store`, reaches the program through `delivery`, and other
-//! members through `spread`. `repair` fetches missing ones.
+//! The unit of all work is the *batch*: up to 64 consecutive rumors of one origin, in the form of the wire. A batch comes from
+//! `publish` or `receive`, is retained in `store`, reaches the program through `delivery`, and other members through `spread`.
+//! `repair` fetches missing rumors, and `flow` slows down links and publishers. Ids and reports are those of single rumors.
 //!
 //! # Terms
 //! - An *origin* is one instance of a node that publishes rumors. It numbers them from 1.
@@ -21,63 +22,66 @@
 //! - Plumtree (Leitão, Pereira, Rodrigues, SRDS 2007): payloads travel along a tree, digests along all links.
 //! - Imase, Itoh (IEEE Trans. Computers C-32, 1983): the graph along which rumors are pushed.
 
-mod delivery;
+pub(crate) mod delivery;
+mod flow;
 pub(crate) mod messages;
 mod origins;
 pub(crate) mod publish;
 mod receive;
 mod repair;
 mod spread;
+mod stopping;
 mod store;
 pub(crate) mod stored;
+mod subscriptions;
 
-pub use delivery::Order;
+pub(crate) use flow::links::Peer;
+#[cfg(feature = "net")]
+pub(crate) use flow::streams::patience;
 pub use publish::Publication;
 pub(crate) use repair::closing::Closing;
-pub(crate) use spread::speedup::Speedup;
+pub(crate) use subscriptions::Interest;
+pub use subscriptions::Order;
 
 use crate::bounded::{Deadlines, MemberSlot, OriginSlot, Ring, TokenBucket, TransmitQueue};
 use crate::config::{Limits, Params};
 use crate::context::tenth_at_once;
 use crate::members::zones::link_budget::RepairLottery;
-use crate::types::{Class, Instant, RumorId, Span};
-use crate::wire::{MAX_MAX_DATAGRAM, RawDigest, RawRumor};
-use delivery::Releases;
-use delivery::Subscriptions;
+use crate::types::{Class, Instant, RumorId, Span, Topic};
+use crate::wire::{MAX_MAX_DATAGRAM, RUMOR_HEAD, RawBatch, RawDigest};
+use delivery::Held;
+use flow::Flow;
 use origins::{FreshOrigins, Marks, Origins};
-use publish::Confirmed;
-use publish::OwnHistory;
+use publish::Draft;
+use publish::handover::Confirmed;
+use publish::history::OwnHistory;
 use repair::before_join::BeforeJoin;
 use repair::ends::EndRounds;
 use repair::holes::Holes;
 use repair::walk::Walks;
-use spread::eager_push::PeerLoops;
-use spread::push_queue::PushQueue;
 use spread::tails::Tails;
 use store::RumorStore;
+use subscriptions::Subscriptions;
 
-/// The capacity of the queue for eager push. The rate limit permits about as many short rumors in a few gossip
-/// intervals. Further urgent rumors are sent in gossip rounds instead.
-const PUSH_QUEUE_MAX: usize = 4_096;
 /// The capacity of the FIFO of origins whose new rumors are still spreading. Further origins wait in the heap
 /// `Rumors::next_checks`.
 const SETTLING_MAX: usize = 256;
 /// The least number of origins that can use their whole receive window at the same time.
 const WIDE_BITMAPS_MIN: u32 = 64;
-/// The most rumors that one step of a long job looks at, such as the eviction of all expired ones.
+/// The most batches that one step of a long job looks at, such as the eviction of all expired ones.
 const RUMORS_PER_STEP: usize = 512;
 /// The pause between two such steps.
 const STEP_PAUSE: Span = Span::millis(1);
-/// The maximum number of rumors in one datagram. `gossip_queue` tracks this many for each
+/// The maximum number of batches in one datagram. `gossip_queue` tracks this many for each
 /// [burst](Rumors::begin_rumor_burst).
-const RUMORS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawRumor>();
+const RUMORS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawBatch>();
 /// The maximum number of digests in one datagram.
 const DIGESTS_IN_A_BURST: usize = MAX_MAX_DATAGRAM / size_of::<RawDigest>();
 
 /// The rumors that a node holds, and the state of their dissemination.
 #[derive(Debug)]
 pub(crate) struct Rumors {
-    /// The store indexes of the rumors that wait for gossip rounds, by class.
+    /// The store indexes of the batches that wait for gossip rounds, by class.
     gossip_queue: TransmitQueue<{ Class::ALL.len() }>,
     /// This event loop's part of the fingerprint: the sum of [`origins::settled_sum`] over its origins whose rumors
     /// have had time to spread.
@@ -87,19 +91,14 @@ pub(crate) struct Rumors {
     root_changed_at: Instant,
     /// Whether this node still has to learn how many rumors each origin had published before this node joined.
     pub starting: bool,
-    /// The rumors that wait for eager push.
-    push_queue: PushQueue,
-    /// Whether a rumor in `push_queue` must not wait for the next gossip round.
-    push_now: bool,
-    /// The number of new rumors that have arrived since the start.
+    pub flow: Flow,
+    /// The number of new batches that have arrived since the start.
     arrived: u64,
     /// The number of the present gossip round. It wraps around.
     pub round: u8,
     tails: Tails,
     holes: Holes,
-    releases: Releases,
-    /// The number of event loops of each peer that has several.
-    pub peer_loops: PeerLoops,
+    held: Held,
     walks: Walks,
     pub subscriptions: Subscriptions,
     pub origins: Origins,
@@ -117,7 +116,11 @@ pub(crate) struct Rumors {
     /// How many rumors this node had published at earlier times.
     history: OwnHistory,
     pub confirmed: Confirmed,
-    pacing: publish::pacing::Pacing,
+    draft: Draft,
+    /// The topic of the last rumor that this node has published.
+    last_topic: Topic,
+    /// How many more batches that only should stay may be renewed.
+    renewals: u32,
     /// Until this time, an answer may still count a lost rumor as published before the join.
     pub join_is_blurred_until: Instant,
     /// The slots of the origins whose digests are sent in gossip rounds.
@@ -128,7 +131,6 @@ pub(crate) struct Rumors {
     /// wait equally long, so a FIFO is enough, which is cheaper than the heap `next_checks`.
     settling: Ring<(Instant, OriginSlot)>,
     pub budgets: RumorBudgets,
-    pub speedup: Speedup,
     request_lottery: RepairLottery,
     /// The slot of a member that has sent rumors, although this node does not know the round-trip time to it yet. This
     /// node soon probes it to measure that time.
@@ -143,6 +145,8 @@ pub(crate) struct RumorBudgets {
     pub datagrams: TokenBucket,
     /// The limit on the bytes of rumors.
     pub bytes: TokenBucket,
+    /// Whether the datagram that is being pushed is exempt from all budgets.
+    pub is_free: bool,
 }
 
 impl Rumors {
@@ -155,26 +159,26 @@ impl Rumors {
             marks: Marks::new(Marks::capacity(limits)),
             end_rounds: EndRounds::default(),
             lost_ends: repair::ends::LostEnds::default(),
-            releases: Releases::new(rumors, origins),
+            held: Held::new(rumors),
             evicts_from: Instant::EARLIEST,
             before_join: BeforeJoin::new(origins),
-            store: RumorStore::new(rumors, limits.rumor_bytes as usize),
+            store: RumorStore::new(rumors, RUMOR_HEAD + limits.rumor_bytes as usize),
             gossip_queue: TransmitQueue::new(rumors, RUMORS_IN_A_BURST),
             digest_queue: TransmitQueue::new(origins, DIGESTS_IN_A_BURST),
             fresh_origins: FreshOrigins::new(origins),
             settling: Ring::new(origins.min(SETTLING_MAX)),
-            push_queue: PushQueue::new(rumors.min(PUSH_QUEUE_MAX)),
+            flow: Flow::new(limits),
             next_checks: Deadlines::new(origins),
-            push_now: false,
             arrived: 0,
             round: 0,
             tails: Tails::default(),
             holes: Holes::new(),
-            peer_loops: PeerLoops::new(),
             published: None,
             history: OwnHistory::new(),
             confirmed: Confirmed::NONE,
-            pacing: publish::pacing::Pacing::default(),
+            draft: Draft::new(limits),
+            last_topic: Topic::from_u64(0),
+            renewals: 0,
             root: 0,
             root_of_others: 0,
             root_changed_at: now,
@@ -184,8 +188,8 @@ impl Rumors {
             budgets: RumorBudgets {
                 datagrams: tenth_at_once(params.datagrams_per_second / 4 * 3),
                 bytes: TokenBucket::new(params.bytes_per_second / 4 * 3, params.bytes_per_second / 10),
+                is_free: false,
             },
-            speedup: Speedup::default(),
             request_lottery: RepairLottery::new(),
             unmeasured: None,
         }
@@ -197,13 +201,14 @@ impl Rumors {
             + Origins::memory_bytes(origins, wide_bitmaps(limits), limits.rumor_window as usize)
             + Marks::memory_bytes(Marks::capacity(limits))
             + BeforeJoin::memory_bytes(origins)
-            + RumorStore::memory_bytes(rumors, limits.rumor_bytes as usize)
+            + RumorStore::memory_bytes(rumors, RUMOR_HEAD + limits.rumor_bytes as usize)
             + TransmitQueue::<{ Class::ALL.len() }>::memory_bytes(rumors, RUMORS_IN_A_BURST)
             + TransmitQueue::<1>::memory_bytes(origins, DIGESTS_IN_A_BURST)
             + FreshOrigins::memory_bytes(origins)
-            + PushQueue::memory_bytes(if rumors < PUSH_QUEUE_MAX { rumors } else { PUSH_QUEUE_MAX })
+            + Flow::memory_bytes(limits)
+            + Draft::memory_bytes(limits)
             + Holes::MEMORY_BYTES
-            + Releases::memory_bytes(rumors, origins)
+            + Held::memory_bytes(rumors)
             + OwnHistory::memory_bytes()
             + Deadlines::memory_bytes(origins)
             + Ring::<(Instant, u32)>::memory_bytes(if origins < SETTLING_MAX { origins } else { SETTLING_MAX })

@@ -105,17 +105,18 @@ pub enum Refusal {
         /// [`Limits::rumor_bytes`](crate::Limits::rumor_bytes) if that is lower.
         max: usize,
     },
-    /// Backpressure: the store of rumors is full, and its oldest rumor cannot be dropped yet, because this node has
-    /// sent it to too few members. That rumor may be from another node. The limits on datagrams and bytes determine how
-    /// fast the node sends.
-    ///
-    /// A bulk rumor is also refused while the oldest rumor is still queued for any transmission. A node never refuses a
-    /// rumor for this reason while no other member is up.
+    /// Backpressure: the node has published as much as it may before most members confirm it, or before its own
+    /// subscribers have read it. A minority of slow members does not cause this.
     RumorsWait {
         /// The class of the refused rumor.
         class: Class,
-        /// The number of rumors in the store.
+        /// The number of this node's rumors that most members have not confirmed yet.
         retained: u32,
+    },
+    /// The node has as many subscribers as it can have.
+    TooManySubscribers {
+        /// The limit.
+        max: u32,
     },
     /// The list of subscribed topics is full.
     TooManyTopics {
@@ -212,10 +213,13 @@ impl fmt::Display for Refusal {
             }
             Self::RumorsWait { class, retained } => write!(
                 f,
-                "the {} rumor is refused: the store is full with {retained} rumors, and the oldest one still has to be \
-                 sent; publish more slowly, or raise limits.rumors, limits.rumor_bytes or bytes_per_second",
+                "the {} rumor is refused: most members have not confirmed the last {retained} rumors yet, because they \
+                 or the links to them are slower than this publisher; publish more slowly, or try again",
                 class.name()
             ),
+            Self::TooManySubscribers { max } => {
+                write!(f, "the node has {max} subscribers, which is the most; drop one, or let one take several topics")
+            }
             Self::KeyLength { got, max } => write!(f, "the key has {got} bytes; it can have 1 to {max}"),
             Self::ReservedKey => {
                 f.write_str("keys that begin with a zero byte or with `bruit.` are reserved; choose another key")
@@ -439,6 +443,6 @@ mod tests {
         let long = Refusal::ValueTooLong { got: 2_000, max: 1_024 }.to_string();
         assert!(long.ends_with("or raise limits.state_value"), "long values travel in pieces: {long}");
         let full = Refusal::RumorsWait { class: Class::Bulk, retained: 64 }.to_string();
-        assert!(full.contains("the oldest one still has to be sent"), "only the oldest one is checked: {full}");
+        assert!(full.contains("have not confirmed the last 64 rumors"), "{full}");
     }
 }

@@ -129,11 +129,6 @@ impl Instant {
     pub(crate) const fn signed_nanos(self) -> i64 {
         self.0
     }
-
-    /// Returns the time `micros` microseconds earlier. It wraps on overflow instead of saturating, which is faster.
-    pub(crate) const fn minus_micros(self, micros: u32) -> Self {
-        Self(self.0.wrapping_sub(micros as i64 * 1_000))
-    }
 }
 
 impl Add<Span> for Instant {

@@ -42,8 +42,7 @@ pub(crate) use sections::probes::{NackReason, RawAck, RawLeave, RawNack, RawPing
 pub(crate) use sections::rumor_repair::{
     Digest, RawDigest, RawRumorIds, RawRumorPage, RawRumorSync, RumorIds, RumorPage,
 };
-pub(crate) use sections::rumors::RumorView;
-pub(crate) use sections::rumors::{RawRumor, Rumor, Rumors};
+pub(crate) use sections::rumors::{BATCH_MAX, Batch, Batches, Contents, RUMOR_HEAD, RawBatch, rumor_len, write_rumor};
 pub(crate) use sections::state_page::{Checks, TTL_LEN, WholePage, key_hash, shared_hash};
 pub(crate) use sections::state_page::{
     Draft, KEY_MAX, Nature, RawStatePage, STATE_ENTRY_MAX, STORED_KEY_MAX, StateEntry, StateHead, StatePage,
@@ -68,7 +67,7 @@ pub const MIN_MAX_DATAGRAM: usize = 1_200;
 /// The length of the longest body of a section that fits into every datagram, whatever its header and its path.
 pub(crate) const BODY_ON_EVERY_PATH: usize = MIN_MAX_DATAGRAM - OVERHEAD_INTRO - OVERHEAD_SEALED - SECTION_HEADER;
 /// The number of bytes that an unsealed datagram with a single rumor has at most in addition to the payload.
-pub(crate) const RUMOR_OVERHEAD: usize = OVERHEAD_INTRO + SECTION_HEADER + size_of::<RawRumor>();
+pub(crate) const RUMOR_OVERHEAD: usize = OVERHEAD_INTRO + SECTION_HEADER + size_of::<RawBatch>() + RUMOR_HEAD;
 
 /// The largest permitted value of `max_datagram`, the setting that limits the length of datagrams: a 9,000-byte
 /// Ethernet frame less the IP and UDP headers, rounded down.

@@ -3,11 +3,11 @@
 use core::net::SocketAddr;
 
 use bruit::internals::wire::{
-    BUCKETS, Claim, Cookie, Digest, Draft, Flows, Hello, Kind, LogDigest, NackReason, Nature, Profile, Progress,
+    BUCKETS, Batch, Claim, Cookie, Digest, Draft, Flows, Hello, Kind, LogDigest, NackReason, Nature, Profile, Progress,
     RawAck, RawAverages, RawClaim, RawCookie, RawDigest, RawFlow, RawHello, RawLeave, RawListing, RawNack, RawPage,
     RawPageRequest, RawPing, RawPingRequest, RawRumorIds, RawRumorPage, RawRumorSync, RawStateListing, RawStatePage,
-    RawStateSpan, RawStateSums, RawStateWalk, RawStateWant, RawSums, RawSurvey, RawSurveyed, RawWant, RawWhois, Rumor,
-    RumorIds, STATE_BUCKETS, Section, Sections, StateEntry, StateHead, StatePoint, StateWant, Writer,
+    RawStateSpan, RawStateSums, RawStateWalk, RawStateWant, RawSums, RawSurvey, RawSurveyed, RawWant, RawWhois,
+    RumorIds, STATE_BUCKETS, Section, Sections, StateEntry, StateHead, StatePoint, StateWant, Writer, contents_of,
 };
 use bruit::{BootId, Class, Incarnation, NodeId, RumorId, Span, Topic};
 use bruit_sim::Writable;
@@ -79,7 +79,7 @@ pub struct Written {
     pub value: Vec<u8>,
 }
 
-/// A rumor that owns its payload.
+/// A batch of rumors that owns their payloads.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Heard {
     pub id: RumorId,
@@ -89,6 +89,8 @@ pub struct Heard {
     pub hops: u8,
     pub asks: bool,
     pub payload: Vec<u8>,
+    /// The topics and payloads of the rumors after the first.
+    pub more: Vec<(Topic, Vec<u8>)>,
 }
 
 /// The profile of a member, with its own copies of name, zone and tags.
@@ -187,7 +189,7 @@ impl Record {
                     claims: claims(listing.claims).collect(),
                 }),
                 Section::Want(raws) => records.extend(raws.iter().map(|raw| Self::Want(raw.get()))),
-                Section::Rumors(rumors) => records.extend(rumors.map(|rumor| Self::Rumor(Heard::from(rumor)))),
+                Section::Rumors(rumors) => records.extend(rumors.map(|batch| Self::Rumor(Heard::from(batch)))),
                 Section::RumorDigests(raws) => records.extend(raws.iter().map(|raw| Self::Digest(raw.get()))),
                 Section::RumorFeedback(raws) => records.extend(raws.iter().map(|raw| Self::Feedback(raw.get()))),
                 Section::RumorWants(raws) => records.extend(raws.iter().map(|raw| Self::RumorWant(raw.get()))),
@@ -292,7 +294,7 @@ impl Writable for Record {
                     && claims.iter().all(|claim| writer.extend(kind, &RawClaim::new(claim)))
             }
             Self::Want(id) => writer.push(kind, &RawWant::new(*id)),
-            Self::Rumor(heard) => heard.rumor().write(writer),
+            Self::Rumor(heard) => heard.write(writer),
             Self::Digest(digest) => writer.push(kind, &RawDigest::new(digest)),
             Self::Feedback(ids) | Self::RumorWant(ids) => writer.push(kind, &RawRumorIds::new(ids)),
             Self::RumorSync { nonce, from } => {
@@ -372,17 +374,20 @@ fn claims(raws: &[RawClaim]) -> impl Iterator<Item = Claim> {
 }
 
 impl Heard {
-    /// Returns the rumor in the form that the library writes, with a borrowed payload.
-    pub fn rumor(&self) -> Rumor<'_> {
+    fn write(&self, writer: &mut Writer<'_>) -> bool {
         let Self { id, topic, class, age_us, hops, asks, .. } = *self;
-        Rumor { id, topic, class, age_us, hops, asks, payload: &self.payload }
+        let more = self.more.iter().map(|(topic, payload)| (*topic, &payload[..]));
+        let mut room = [0; 1 << 14];
+        let contents = contents_of(&mut room, [(topic, &self.payload[..])].into_iter().chain(more));
+        Batch { id, class, age_us, hops, asks, contents }.write(writer)
     }
 }
 
-impl From<Rumor<'_>> for Heard {
-    fn from(rumor: Rumor<'_>) -> Self {
-        let Rumor { id, topic, class, age_us, hops, asks, payload } = rumor;
-        Self { id, topic, class, age_us, hops, asks, payload: payload.into() }
+impl From<Batch<'_>> for Heard {
+    fn from(Batch { id, class, age_us, hops, asks, contents }: Batch<'_>) -> Self {
+        let mut rumors = contents.map(|(topic, payload)| (topic, payload.to_vec()));
+        let (topic, payload) = rumors.next().expect("a batch has a rumor");
+        Self { id, topic, class, age_us, hops, asks, payload, more: rumors.collect() }
     }
 }
 

@@ -93,7 +93,7 @@ impl Pair {
 fn heard(sequence: u64) -> Heard {
     let id = RumorId { origin: CAST[1].id(), boot: CAST[1].boot.tag(), sequence };
     let (topic, class) = (Topic::new("news"), Class::Urgent);
-    Heard { id, topic, class, age_us: 10, hops: 0, asks: false, payload: vec![sequence as u8; 5] }
+    Heard { id, topic, class, age_us: 10, hops: 0, asks: false, payload: vec![sequence as u8; 5], more: vec![] }
 }
 
 fn rumors(sequences: impl IntoIterator<Item = u64>) -> Vec<Record> {

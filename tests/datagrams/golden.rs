@@ -77,11 +77,15 @@ pub fn records(kind: Kind) -> Vec<Record> {
         Kind::Want => vec![Record::Want(anna.id()), Record::Want(dora.id())],
         Kind::Rumors => vec![
             Record::Rumor(rumor(&carla, 300, Class::Urgent, b"lamp oil is low")),
-            Record::Rumor(Heard { asks: true, ..rumor(&carla, 301, Class::Normal, b"") }),
+            Record::Rumor(Heard {
+                asks: true,
+                more: vec![(Topic::new("lamps"), b"lit".into()), (Topic::new("doors"), b"shut".into())],
+                ..rumor(&carla, 301, Class::Normal, b"")
+            }),
         ],
         Kind::RumorDigests => vec![Record::Digest(digest(&carla)), Record::Digest(digest(&dora))],
-        Kind::RumorFeedback => vec![Record::Feedback(rumor_ids(&carla, 299, 0b11))],
-        Kind::RumorWants => vec![Record::RumorWant(rumor_ids(&carla, 301, 0b101))],
+        Kind::RumorFeedback => vec![Record::Feedback(rumor_ids(&carla, 299, 2))],
+        Kind::RumorWants => vec![Record::RumorWant(RumorIds { grafts: true, ..rumor_ids(&carla, 301, 3) })],
         Kind::RumorSync => vec![Record::RumorSync { nonce: nonce + 4, from: NodeId::from_u64(0) }],
         Kind::RumorPage => vec![Record::RumorPage {
             nonce: nonce + 4,
@@ -133,15 +137,24 @@ pub fn records(kind: Kind) -> Vec<Record> {
 
 fn rumor(origin: &Actor, sequence: u64, class: Class, payload: &[u8]) -> Heard {
     let id = RumorId { origin: origin.id(), boot: origin.boot.tag(), sequence };
-    Heard { id, topic: Topic::new("lamps"), class, age_us: 1_250, hops: 2, asks: false, payload: payload.into() }
+    Heard {
+        id,
+        topic: Topic::new("lamps"),
+        class,
+        age_us: 1_250,
+        hops: 2,
+        asks: false,
+        payload: payload.into(),
+        more: vec![],
+    }
 }
 
 fn digest(origin: &Actor) -> Digest {
     Digest { origin: origin.id(), boot: origin.boot.tag(), complete: 301, ahead: 3, kept: 301, seen: 0b101 }
 }
 
-fn rumor_ids(origin: &Actor, base: u64, which: u64) -> RumorIds {
-    RumorIds { origin: origin.id(), boot: origin.boot.tag(), base, which }
+fn rumor_ids(origin: &Actor, base: u64, count: u32) -> RumorIds {
+    RumorIds { origin: origin.id(), boot: origin.boot.tag(), base, count, grafts: false }
 }
 
 /// Returns a page with four writes: one that is still spreading, one that all members should have by now, one with a

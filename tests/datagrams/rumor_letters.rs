@@ -119,22 +119,15 @@ impl Desk {
         told
     }
 
-    /// Describes the events of the node with their payloads, what it sends, and its state. If `waits` is set, a second
-    /// passes before the state is read.
-    fn outcome(&mut self, waits: bool) -> Vec<String> {
-        let mut lines = Vec::new();
+    /// Returns the sequence number, the topic and the payload of each rumor that the node has delivered.
+    fn delivered(&mut self) -> Vec<(u64, Topic, Vec<u8>)> {
+        let mut delivered = Vec::new();
         while let Some(event) = self.node.poll_event() {
-            let payload = if let Event::Rumor(rumor) = event { self.node.rumor(&rumor) } else { None };
-            lines.push(format!("{event:?} {payload:?}"));
+            if let Event::Rumor(rumor) = event {
+                delivered.push((rumor.id.sequence, rumor.topic, self.node.rumor(&rumor).expect("retained").to_vec()));
+            }
         }
-        // A run evicts older rumors before it is delivered, so events about other origins may come earlier.
-        lines.sort_by_key(|line| line.contains(&format!("{:?}", CAST[1].id())));
-        lines.extend(self.drain().iter().map(|(to, records)| format!("to {}: {records:?}", to.name)));
-        self.pass(u32::from(waits));
-        let counters = self.node.counters();
-        let counts = [counters.rumors_new, counters.rumors_known, counters.rumors_delivered, counters.rumors_told];
-        lines.push(format!("{counts:?} {} {:?}", self.node.rumor_root(), self.node.poll_timeout()));
-        lines
+        delivered
     }
 
     /// Gives the node some rumors in one datagram from `CAST[1]`. Their publisher is `CAST[2]`. Returns which rumors
@@ -183,6 +176,7 @@ fn rumor(sequence: u64, len: usize) -> Record {
         hops: 0,
         asks: true,
         payload: vec![sequence as u8; len],
+        more: vec![],
     })
 }
 
@@ -203,27 +197,16 @@ fn gaps_delay_later_rumors() {
 }
 
 #[test]
-fn evicted_waiting_rumors_are_lost() {
+fn waiting_rumors_are_never_evicted() {
     let mut desk = Desk::new(limits());
     assert_eq!(desk.come(&[1], 500), [Came(1)]);
     assert_eq!(desk.come(&[4], 1_000), []);
+    // Waiting rumors may take half of the store. The node leaves these for a later request.
     assert_eq!(desk.come(&[5], 500), []);
-    // The node has no room for the sixth rumor, and drops the oldest ones. One of them is the fourth, which still waits
-    // for the second and the third. All three then count as lost, and the node delivers the next ones.
-    assert_eq!(desk.come(&[6], 1_000), [Lost(2, 4), Came(5), Came(6)]);
-    assert_eq!(desk.come(&[3, 4], 8), [], "rumors that were given up are not delivered");
-}
-
-#[test]
-fn making_room_can_lose_the_newcomer() {
-    let mut desk = Desk::new(limits());
-    assert_eq!(desk.come(&[1], 100), [Came(1)]);
-    assert_eq!(desk.come(&[4], 1_000), []);
-    assert_eq!(desk.come(&[5], 1_000), []);
-    // The node has no room for the third rumor, and drops the oldest ones that it has received. One of them is the
-    // fourth. Rumors are delivered in order, so the missing ones before the fourth then count as lost too, even the
-    // third, which has just arrived.
-    assert_eq!(desk.come(&[3], 1_000), [Lost(2, 4), Came(5)]);
+    assert_eq!(desk.come(&[6], 1_000), []);
+    assert_eq!(desk.come(&[2], 1_000), [Came(2)]);
+    assert_eq!(desk.come(&[3], 1_000), [Came(3), Came(4)]);
+    assert_eq!(desk.come(&[6, 5, 4], 8), [Came(5), Came(6)]);
 }
 
 #[test]
@@ -244,7 +227,7 @@ fn feedback_names_only_the_senders_copies() {
     desk.hand(berta, &[rumor(1, 8)]);
     desk.hand(carla, &[rumor(2, 8)]);
     let known = |to: Actor, base: u64| {
-        let ids = RumorIds { origin: id(1).origin, boot: id(1).boot, base, which: 1 };
+        let ids = RumorIds { origin: id(1).origin, boot: id(1).boot, base, count: 1, grafts: false };
         (to, Record::Feedback(ids))
     };
     let sent = desk.drain();
@@ -319,7 +302,7 @@ fn wants_get_rumors_and_a_digest() {
     desk.come(&[2], 1_100);
     desk.drain();
     let [_, berta, ..] = CAST;
-    let ids = RumorIds { origin: id(1).origin, boot: id(1).boot, base: 0, which: 0b111 };
+    let ids = RumorIds { origin: id(1).origin, boot: id(1).boot, base: 0, count: 3, grafts: false };
     desk.hand(berta, &[Record::RumorWant(ids)]);
     let sent = desk.drain();
     let records: Vec<_> = sent.into_iter().flat_map(|(_, records)| records).collect();
@@ -477,100 +460,60 @@ fn replaced_starts_leave_the_root() {
     assert_eq!(desk.root(), 0);
 }
 
-/// Draws `count` rumors for a datagram. Most have the next sequence number of their origin, but some are duplicates or
-/// leave a gap. `last` has the highest number so far for each of the two origins.
-fn mostly_in_order(rng: &mut Rng, last: &mut [u64; 2], count: usize, len_max: u32) -> Vec<Heard> {
-    let class = Class::ALL[rng.below(3) as usize];
-    // Runs of a single origin have code of their own.
-    let only = (rng.below(3) == 0).then(|| rng.below(2) as usize);
-    let draw = |_| {
-        let which = only.unwrap_or_else(|| rng.below(2) as usize);
-        let (origin, last) = (CAST[1 + which], &mut last[which]);
-        let sequence = match rng.below(100) {
-            0 => *last + 2,
-            1..=20 => last.saturating_sub(u64::from(rng.below(4))).max(1),
-            _ => *last + 1,
-        };
-        *last = sequence.max(*last);
-        Heard {
-            id: RumorId { origin: origin.id(), boot: origin.boot.tag(), sequence },
-            topic: Topic::new(if rng.below(10) == 0 { "other" } else { "letters" }),
-            class: if rng.below(10) == 0 { Class::Normal } else { class },
-            age_us: 1_000 * rng.below(2),
-            hops: if rng.below(10) == 0 { u8::MAX } else { [0, 3, u8::MAX - 1][rng.below(3) as usize] },
-            asks: rng.below(4) == 0,
-            payload: vec![sequence as u8; rng.below(len_max) as usize],
+/// Members cut the same rumors into different batches: a request is answered with parts, and these overlap the others.
+#[test]
+fn overlapping_batches_deliver_each_rumor_once() {
+    const COUNT: u64 = 300;
+    let content = |sequence: u64| (Topic::from_u64(sequence / 3 % 2), vec![sequence as u8; sequence as usize % 7]);
+    for (seed, order) in (0..40).zip([Order::Origin, Order::Arrival].into_iter().cycle()) {
+        let (mut rng, mut desk) = (Rng::from_seed(seed), Desk::new(Limits::for_members(8)));
+        for input in [Input::Unsubscribe { topic: None }, Input::Subscribe { topic: Some(Topic::from_u64(1)), order }] {
+            desk.node.handle_input(desk.now, input).expect("there is room for a topic");
         }
-    };
-    (0..count).map(draw).collect()
-}
-
-/// Gives two nodes the same drawn rumors, `count` in each datagram, and compares what they do.
-///
-/// An expired rumor makes a node process the next ones of the same origin on the general path, one by one. So the
-/// second node gets an expired rumor before each real one.
-fn compare_with_general_path(count: usize) {
-    for seed in 0..30 {
-        let mut rng = Rng::from_seed(seed);
-        let [mut together, mut singly] = [(); 2].map(|()| Desk::new(limits()));
-        if seed % 2 == 1 {
-            for desk in [&mut together, &mut singly] {
-                let subscribe = Input::Subscribe { topic: Some(Topic::new("letters")), order: Order::Arrival };
-                for input in [Input::Unsubscribe { topic: None }, subscribe] {
-                    desk.node.handle_input(desk.now, input).expect("there is room for a topic");
-                }
-            }
+        let drawn: Vec<_> =
+            (0..40).map(|_| (1 + u64::from(rng.below(COUNT as u32)), u64::from(rng.below(64)))).collect();
+        let mut delivered = Vec::new();
+        for (first, further) in drawn.into_iter().chain((1..=COUNT).step_by(64).map(|first| (first, 63))) {
+            let (Record::Rumor(heard), (topic, payload)) = (rumor(first, 0), content(first)) else { unreachable!() };
+            let more = (first + 1..=COUNT.min(first + further)).map(content).collect();
+            desk.hand(CAST[1 + rng.below(2) as usize], &[Record::Rumor(Heard { topic, payload, more, ..heard })]);
+            delivered.extend(desk.delivered());
+            desk.drain();
         }
-        let mut last = [0; 2];
-        for step in 0..1_600 / count {
-            // With short payloads the entries of the store are used up first, and with long ones its bytes.
-            let rumors = mostly_in_order(&mut rng, &mut last, count, if step * count % 800 < 400 { 20 } else { 70 });
-            let expired = |heard: &Heard| Heard { age_us: u32::MAX, payload: vec![], ..heard.clone() };
-            let interleaved = rumors.iter().flat_map(|heard| [expired(heard), heard.clone()]);
-            let (from, waits) = (CAST[1 + rng.below(2) as usize], rng.below(20) == 0);
-            singly.hand(from, &interleaved.map(Record::Rumor).collect::<Vec<_>>());
-            together.hand(from, &rumors.into_iter().map(Record::Rumor).collect::<Vec<_>>());
-            let [first, second] = [&mut together, &mut singly].map(|desk| desk.outcome(waits));
-            assert_eq!(first, second, "seed {seed}, step {step}");
+        if order == Order::Arrival {
+            delivered.sort_unstable();
         }
-        assert!(together.node.counters().rumors_new > 1_000, "seed {seed}");
+        let all = (1..=COUNT).map(|sequence| (sequence, content(sequence).0, content(sequence).1));
+        assert_eq!(delivered, all.filter(|(_, topic, _)| topic.as_u64() == 1).collect::<Vec<_>>(), "seed {seed}");
+        assert_eq!(desk.node.counters().rumors_new, COUNT, "seed {seed}");
     }
 }
 
+/// The first node sends each of its rumors at once. The second one sends two at a time, so they travel as one batch.
 #[test]
-fn runs_have_the_same_effect_as_the_general_path() {
-    compare_with_general_path(8);
-}
-
-#[test]
-fn lone_rumors_have_the_same_effect_as_the_general_path() {
-    compare_with_general_path(1);
-}
-
-/// The first node sends each of its rumors at once. The second one sends two at a time, so they never travel alone.
-#[test]
-fn peers_get_the_same_copies_of_lone_rumors_as_of_batches() {
+fn peers_get_the_same_rumors_alone_as_in_batches() {
     let copies = [1, 2].map(|together| {
-        let (mut desk, mut copies) = (Desk::new(limits()), [Vec::new(), Vec::new()]);
+        let (mut desk, mut copies) = (Desk::new(Limits::for_members(8)), [Vec::new(), Vec::new()]);
         for round in 1..=30_u8 {
             let publication = Publication { topic: Topic::new("letters"), class: Class::Urgent, payload: &[round; 9] };
             desk.node.handle_input(desk.now, Input::Publish(publication)).expect("a member may publish");
             if round % together > 0 {
                 continue;
             }
-            for (to, records) in desk.drain() {
-                copies[usize::from(to.addr == CAST[2].addr)].extend(records);
+            for (to, record) in desk.drain().into_iter().flat_map(|(to, all)| all.into_iter().map(move |it| (to, it))) {
+                if let Record::Rumor(Heard { id, payload, more, .. }) = record {
+                    let payloads = [payload].into_iter().chain(more.into_iter().map(|(_, payload)| payload));
+                    copies[usize::from(to.addr == CAST[2].addr)].extend((id.sequence..).zip(payloads));
+                }
             }
             if round == 20 {
-                let id = desk.node.published().expect("it has published");
-                let known = RumorIds { origin: id.origin, boot: id.boot, base: id.sequence - 1, which: 1 };
+                let RumorId { origin, boot, sequence } = desk.node.published().expect("it has published");
+                let known = RumorIds { origin, boot, base: sequence - 1, count: 1, grafts: false };
                 desk.hand(CAST[2], &[Record::Feedback(known)]);
             }
         }
         copies
     });
     assert_eq!(copies[0].each_ref().map(Vec::len), [30, 20], "the second peer has pruned its link");
-    // The seventh rumor shares a batch with the eighth, which makes the origin a stream. So it asks for feedback too.
-    let without_seventh = copies.map(|peers| peers.map(|copies| [&copies[..6], &copies[7..]].concat()));
-    assert_eq!(without_seventh[0], without_seventh[1]);
+    assert_eq!(copies[0], copies[1]);
 }

@@ -114,8 +114,8 @@ fn a_paused_member_holds_no_stream_up() {
     let config = Config { pause_to_forgive: Duration::from_secs(60), ..Config::new(Profile::Lan) };
     let limits = Limits { rumors: 64, ..Limits::default() };
     let params = Params::new(&config, &limits).expect("consistent");
-    let [a, _b] = ["a", "b"].map(|name| joined(network.builder(name).params(params.clone())));
-    until("both are up", || a.members().len() == 2);
+    let [a, _b, _c] = ["a", "b", "c"].map(|name| joined(network.builder(name).params(params.clone())));
+    until("all are up", || a.members().len() == 3);
     network.pause("b");
     std::thread::scope(|scope| {
         scope.spawn(|| (0..COUNT).all(|_| a.publish(Topic::new("t"), Class::Urgent, b"x").is_ok()));

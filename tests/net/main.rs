@@ -27,6 +27,7 @@ mod rumors;
 mod several_loops;
 mod sharing;
 mod state;
+mod subscribers;
 mod testing;
 mod turns;
 mod views;

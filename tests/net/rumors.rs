@@ -4,12 +4,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bruit::net::{CommandError, Delivery, Handle, Loop, Options, Rumor};
+use bruit::net::{CommandError, Delivery, Handle, Loop, Options, Rumor, Stats};
 use bruit::wire::{Kind, State};
 use bruit::{Class, Config, Event, Limits, NodeId, Order, Params, Phase, Profile, Refusal, RumorId, Topic};
 
 use crate::common::params::params_with;
-use crate::common::real::{fresh_identity, io, loopback, on_loopback, until_all_see, up};
+use crate::common::real::{counter, fresh_identity, io, loopback, on_loopback, until_all_see, up};
 use crate::common::waiting::{PATIENCE, until};
 
 /// The longest payload that the nodes accept. It is short, so that the test can cheaply exceed it.
@@ -120,11 +120,12 @@ fn refused_publications_say_why() {
 fn a_full_queue_refuses_publications() {
     let topic = Topic::new("t");
     let (looped, a) = looped("a", &[], &Options { publications: 3, ..on_loopback() });
+    let longest = &[7; PAYLOAD_MAX as usize];
     for _ in 0..3 {
-        assert_eq!(a.try_publish(topic, Class::Normal, b"x").map(drop), Ok(()));
+        assert_eq!(a.try_publish(topic, Class::Normal, longest).map(drop), Ok(()));
     }
-    assert_eq!(a.try_publish(topic, Class::Normal, b"x"), Err(CommandError::QueueFull));
-    assert_eq!(a.publish(topic, Class::Normal, b"x"), Err(CommandError::NoAnswer));
+    assert_eq!(a.try_publish(topic, Class::Normal, longest), Err(CommandError::QueueFull));
+    assert_eq!(a.publish(topic, Class::Normal, longest), Err(CommandError::NoAnswer));
     std::thread::spawn(move || looped.run().expect("the selector works"));
     until("the founder publishes what waits", || io(&a.stats(), "rumors_taken") == 3);
     assert_eq!(a.publish(topic, Class::Normal, b"x").map(|id| id.sequence), Ok(4));
@@ -212,7 +213,8 @@ fn a_rumor_leaves_even_if_the_node_is_stopped_at_once() {
 
 #[test]
 fn slow_readers_can_reread_lost_rumors() {
-    const N: u64 = 20;
+    const N: u64 = 100;
+    let payload = |sequence: u64| [sequence as u8; PAYLOAD_MAX as usize];
     let [a, b] = with_options([on_loopback(), Options { rumors: 4, ..on_loopback() }]);
     let topic = Topic::new("t");
     b.subscribe(Some(topic), Order::Origin).expect("room");
@@ -221,20 +223,22 @@ fn slow_readers_can_reread_lost_rumors() {
     a.publish(topic, Class::Urgent, &[1]).expect("a member publishes");
     assert_eq!(next_rumor(&b).id.sequence, 1);
     for i in 2..=N {
-        a.try_publish(topic, Class::Urgent, &[i as u8]).expect("room for so few");
+        a.publish(topic, Class::Urgent, &payload(i)).expect("a member publishes");
     }
-    until("all but four are lost to the reader", || io(&b.stats(), "rumors_unread") == N - 5);
+    let has_lost = |stats: Stats| counter(&stats, "rumors_delivered") == N && io(&stats, "rumors_unread") > 0;
+    until("the reader is left behind", || has_lost(b.stats()));
+    let lost = io(&b.stats(), "rumors_unread");
     let sequence = |delivery| match delivery {
         Delivery::Rumor(rumor) => {
-            assert_eq!(rumor.payload, [rumor.id.sequence as u8]);
+            assert_eq!(rumor.payload, payload(rumor.id.sequence));
             rumor.id.sequence
         }
         other => panic!("a rumor was to come: {other:?}"),
     };
-    assert_eq!([(); 4].map(|()| sequence(next(&b))), [2, 3, 4, 5]);
+    assert!((2..=N - lost).all(|expected| sequence(next(&b)) == expected));
     // Before the next rumor, the reader learns how many rumors it has lost.
-    a.publish(topic, Class::Urgent, &[N as u8 + 1]).expect("a member publishes");
-    assert_eq!(next(&b), Delivery::Resync { lost: N - 5 });
+    a.publish(topic, Class::Urgent, &payload(N + 1)).expect("a member publishes");
+    assert_eq!(next(&b), Delivery::Resync { lost });
     assert_eq!(sequence(next(&b)), N + 1);
 
     let (origin, boot) = (a.id(), a.boot().tag());
@@ -247,7 +251,7 @@ fn slow_readers_can_reread_lost_rumors() {
     assert_eq!(next(&b), Delivery::Reread { origin: NodeId::from_name("nobody"), boot: 7, to: 0 });
     assert_eq!(
         (b.next_rumor(Duration::ZERO), io(&b.stats(), "rumors_unread")),
-        (None, N - 5),
+        (None, lost),
         "reading again loses nothing"
     );
 }

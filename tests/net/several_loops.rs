@@ -146,7 +146,7 @@ fn each_event_loop_has_a_queue_and_a_reader_of_its_own() {
     let readers = receiver.rumor_readers();
     assert_eq!((readers.len(), publishers[0].rumor_readers().len()), (3, 1));
     let publish =
-        |nth: usize| publishers[nth].publish(Topic::new("t"), Class::Urgent, b"x").expect("a member publishes");
+        |nth: usize| publishers[nth].publish(Topic::new("t"), Class::Urgent, &[7; 1_024]).expect("a member publishes");
     // Nobody reads the first queue, so it overflows. The others lose nothing.
     (0..10).for_each(|_| _ = publish(0));
     until("six rumors find no room", || io(&receiver.stats(), "rumors_unread") == 6);

@@ -59,8 +59,9 @@ fn only_woken_nodes_run() {
 fn unfinished_work_delays_no_other_node() {
     let (mut looped, [a, b]) = two();
     let mut now = looped.begin();
-    for _ in 0..300 {
-        a.try_publish(Topic::from_u64(1), Class::Normal, b"x").expect("room");
+    // Rumors of different classes share no batch.
+    for class in [Class::Normal, Class::Bulk].repeat(150) {
+        a.try_publish(Topic::from_u64(1), class, b"x").expect("room");
     }
     now = looped.step(now).expect("a selector that is open");
     b.try_publish(Topic::from_u64(1), Class::Normal, b"x").expect("room");

@@ -3,7 +3,7 @@
 use bruit::{Class, Config, Limits, Order, Span};
 use bruit_sim::{Death, Spec};
 
-use super::support::{publish, subscribers_with};
+use super::support::{publish, publish_waiting, subscribers_with};
 use crate::common::params::params_with;
 
 fn limits() -> Limits {
@@ -48,7 +48,7 @@ fn rumors_of_a_node_that_was_cut_off_are_delivered_or_reported() {
     let (mut world, hosts) = subscribers_with(1, 3, &Config::default(), &limits(), 0, Order::Origin);
     world.network.partition(&[&hosts[..1], &hosts[1..]]);
     for _ in 0..2_000 {
-        publish(&mut world, hosts[0], Class::Bulk);
+        publish_waiting(&mut world, hosts[0], Class::Bulk);
         world.run_for(Span::millis(20));
     }
     world.network.heal();

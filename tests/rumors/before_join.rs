@@ -8,7 +8,7 @@ use bruit::internals::wire::Section;
 use bruit::{Class, Config, Limits, Order, RumorStart, Span};
 use bruit_sim::{Death, Fate, HostId, Passing, Spec};
 
-use super::support::{Cluster, publish, subscribers_with};
+use super::support::{Cluster, subscribers_with};
 use crate::common::params::params_with;
 
 fn config(rumor_start: RumorStart) -> Config {
@@ -22,7 +22,7 @@ fn limits() -> Limits {
 /// Publishes `count` rumors with a pause after each. Returns the sequence number of the last.
 fn publish_many(world: &mut Cluster, host: HostId, count: u64, pause_ms: u64) -> u64 {
     let publish_one = |_| {
-        let id = publish(world, host, Class::Urgent);
+        let id = super::support::publish_waiting(world, host, Class::Urgent);
         world.run_for(Span::millis(pause_ms));
         id.sequence
     };

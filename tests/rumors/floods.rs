@@ -1,6 +1,5 @@
 //! Tests flow control: members publish as fast as they may, and all datagrams share one wire.
 
-use bruit::internals::NodeHooks;
 use bruit::{Class, Config, Input, Instant, Limits, Node, Order, Publication, Span, Topic};
 use bruit_sim::{Bounds, Fate, HostId, Spec};
 
@@ -40,12 +39,12 @@ struct Flood<'a> {
 }
 
 impl Flood<'_> {
-    /// Publishes until flow control or a full store makes the node wait, as an event loop does.
+    /// Publishes until the node refuses, as an event loop does.
     fn publish_some(&self, node: &mut Node, now: Instant) {
         for nth in node.counters().rumors_published as usize..self.count {
             let class = self.classes[nth % self.classes.len()];
             let publication = Publication { topic: Topic::new(TOPIC), class, payload: self.payload };
-            if node.pace_rumor(now).is_some() || node.handle_input(now, Input::Publish(publication)).is_err() {
+            if node.handle_input(now, Input::Publish(publication)).is_err() {
                 return;
             }
         }
@@ -53,9 +52,6 @@ impl Flood<'_> {
 
     /// Runs until all members have all rumors, but at most for the time `within`. Returns how many deliveries are missing.
     fn run(&self, world: &mut Cluster, publishers: &[HostId], within: Span) -> usize {
-        for host in world.hosts() {
-            world.call(host, |node, _| node.use_flow_control());
-        }
         let (all, end) = (publishers.len() * self.count * (MEMBERS as usize - 1), world.now() + within);
         loop {
             let missing = all - world.observer.order.values().map(Vec::len).sum::<usize>();

@@ -1,7 +1,7 @@
 //! Tests that the rumors of a node that leaves in good order reach the others, and that it accounts for those that
 //! it misses.
 
-use bruit::internals::wire::Section;
+use bruit::internals::wire::{Section, rumor_ids};
 use bruit::{Class, Config, Event, Handover, Limits, Node, Order, Span};
 use bruit_sim::{Fate, HostId, Link};
 
@@ -114,7 +114,7 @@ fn outcomes(world: &Cluster, host: HostId) -> (Vec<u64>, Vec<u64>) {
 
 /// Drops each datagram that has a rumor with an even sequence number.
 fn drop_even_rumors(world: &mut Cluster) {
-    let is_even = |section: Section<'_>| matches!(section, Section::Rumors(rumors) if { rumors }.any(|rumor| rumor.id.sequence % 2 == 0));
+    let is_even = |section: Section<'_>| matches!(section, Section::Rumors(rumors) if rumor_ids(rumors).any(|id| id.sequence % 2 == 0));
     world.meddle(Some(Box::new(move |passing| {
         if passing.sections().into_iter().flatten().any(is_even) { Fate::Drop } else { Fate::Pass }
     })));

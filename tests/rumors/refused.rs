@@ -67,18 +67,18 @@ fn only_members_publish() {
 fn unsent_rumors_are_not_evicted() {
     let limits = Limits { rumors: 64, ..Limits::for_members(8) };
     let (mut world, hosts) = subscribers_with(1, 4, &Config::default(), &limits, 0, Order::Arrival);
+    // Each rumor is a batch of its own.
     let fill = |world: &mut super::support::Cluster, class| {
-        (0..200).find_map(|n| world.publish(hosts[0], publication(b"x", class)).err().map(|e| (n, e)))
+        (0..200).find_map(|n| world.publish(hosts[0], publication(&[7; 1_000], class)).err().map(|e| (n, e)))
     };
-    assert_eq!(fill(&mut world, Class::Normal), Some((64, Refusal::RumorsWait { class: Class::Normal, retained: 64 })));
-    world.run_for(Span::millis(150));
-    // So far, the stored rumors have been sent in only one gossip round. That is too early to drop them in favor of a
-    // bulk rumor.
-    assert_eq!(fill(&mut world, Class::Bulk), Some((0, Refusal::RumorsWait { class: Class::Bulk, retained: 64 })));
+    // An eighth of the store is kept for the rumors of others.
+    assert_eq!(fill(&mut world, Class::Normal), Some((56, Refusal::RumorsWait { class: Class::Normal, retained: 56 })));
+    assert_eq!(fill(&mut world, Class::Bulk), Some((0, Refusal::RumorsWait { class: Class::Bulk, retained: 56 })));
+    world.run_for(Span::secs(1));
     assert!(world.publish(hosts[0], publication(b"x", Class::Normal)).is_ok());
     world.run_for(Span::secs(5));
     assert!(world.observer.lost.is_empty());
-    assert_eq!(world.observer.at.values().filter(|receipts| receipts.len() == 3).count(), 65);
+    assert_eq!(world.observer.at.values().filter(|receipts| receipts.len() == 3).count(), 57);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests that long work on a full store of rumors is done in steps, and is finished.
 
-use bruit::internals::wire::Section;
+use bruit::internals::wire::{Section, rumor_ids};
 use bruit::{Class, Config, Limits, Order, Span};
 use bruit_sim::{Death, Fate, HostId};
 
@@ -21,7 +21,8 @@ fn used(world: &Cluster, host: HostId, limit: &str) -> u32 {
 #[test]
 fn expired_rumors_are_evicted_in_steps() {
     let (mut world, hosts) = pair();
-    (0..RUMORS).for_each(|_| _ = publish(&mut world, hosts[0], Class::Normal));
+    // Rumors of different classes share no batch.
+    (0..RUMORS).for_each(|n| _ = publish(&mut world, hosts[0], [Class::Normal, Class::Urgent][n as usize % 2]));
     world.run_for(Span::secs(5));
     world.crash(hosts[0], Death::Refusing);
     assert_eq!(used(&world, hosts[1], "rumors"), RUMORS);
@@ -57,7 +58,7 @@ fn many_gaps_are_given_up_in_steps() {
     publish(&mut world, hosts[0], Class::Urgent);
     world.run_for(Span::secs(10));
     // Each rumor has a datagram of its own. Of every second one, all copies are lost.
-    let lacks = |section: &Section<'_>| matches!(section, Section::Rumors(rumors) if { *rumors }.any(|rumor| rumor.id.sequence % 2 == 0));
+    let lacks = |section: &Section<'_>| matches!(section, Section::Rumors(rumors) if rumor_ids(*rumors).any(|id| id.sequence % 2 == 0));
     world.meddle(Some(Box::new(move |passing| {
         if passing.sections().into_iter().flatten().any(|it| lacks(&it)) { Fate::Drop } else { Fate::Pass }
     })));

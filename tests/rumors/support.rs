@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bruit::internals::wire::Section;
-use bruit::{Class, Config, Event, Instant, Limits, Order, Publication, RumorId, Topic};
+use bruit::internals::wire::{Section, rumor_ids};
+use bruit::{Class, Config, Event, Instant, Limits, Order, Publication, RumorId, Span, Topic};
 use bruit_sim::{Bounds, HostId, Observer, Passing, World};
 
 use crate::common::clusters::{formed, numbered, short_link};
@@ -36,7 +36,7 @@ impl Observer for Receipts {
         self.bytes += passing.bytes.len() as u64;
         for section in passing.sections().into_iter().flatten() {
             match section {
-                Section::Rumors(rumors) => self.copies += rumors.count() as u64,
+                Section::Rumors(rumors) => self.copies += rumor_ids(rumors).count() as u64,
                 Section::RumorWants(wants) => {
                     self.asking = (self.asking.0 + 1, self.asking.1 + wants.len() as u64);
                 }
@@ -102,6 +102,13 @@ pub fn publish(world: &mut Cluster, host: HostId, class: Class) -> RumorId {
     let now = world.now();
     world.observer.published.insert(id, now);
     id
+}
+
+/// Publishes like [`publish`], but waits while the node refuses, as a program does whose members have all fallen silent.
+pub fn publish_waiting(world: &mut Cluster, host: HostId, class: Class) -> RumorId {
+    let publication = Publication { topic: Topic::new(TOPIC), class, payload: &[7; 64] };
+    let attempt = |_| world.publish(host, publication).inspect_err(|_| world.run_for(Span::millis(100))).ok();
+    (0..300).find_map(attempt).expect("silent members are declared dead")
 }
 
 /// Returns how long after `begin` each member received a rumor, in microseconds and sorted.

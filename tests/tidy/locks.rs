@@ -15,7 +15,7 @@ const OF_LOOPS: [&str; 7] = [
 ];
 const WAITS: [&str; 7] = ["Mutex", "RwLock", "Condvar", "mpsc", "crossbeam", "spin_loop", "seqlock::read"];
 /// The exceptions: a file, a word, and the reason why no loop waits there.
-const PERMITTED: [(&str, &str, &str); 14] = [
+const PERMITTED: [(&str, &str, &str); 17] = [
     ("atomic.rs", "spin_loop", "it is for seqlock.rs"),
     ("calls.rs", "Mutex", "the caller locks only after the answer, and only callers lock the lent calls"),
     ("departure.rs", "Mutex", "only handles lock"),
@@ -24,7 +24,10 @@ const PERMITTED: [(&str, &str, &str); 14] = [
     ("mailbox.rs", "Mutex", "a loop locks only when it drops the node, and readers after that"),
     ("member_snapshot.rs", "seqlock::read", "rumor loops call `try_read`"),
     ("on_demand.rs", "seqlock::read", "only handles read"),
+    ("publications.rs", "Mutex", "only handles lock"),
+    ("publications.rs", "crossbeam", "it only pads"),
     ("queue.rs", "Mutex", "only the thread whose turn it is locks"),
+    ("reader.rs", "Mutex", "only readers lock"),
     ("reader_backoff.rs", "crossbeam", "only readers spin"),
     ("seqlock.rs", "spin_loop", "only `read` spins"),
     ("shared.rs", "Mutex", "only handles lock"),

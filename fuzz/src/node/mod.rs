@@ -530,7 +530,7 @@ impl Stage {
                 answers.push(page);
             }
             Record::RumorWant(ids) => {
-                for sequence in ids.sequences().take(u.int_in_range(0..=4)?) {
+                for sequence in (ids.base + 1..=ids.last()).take(u.int_in_range(0..=4)?) {
                     let mut rumor = generate::record(u, &CAST, Kind::Rumors)?;
                     if let Record::Rumor(heard) = &mut rumor {
                         heard.id = RumorId { origin: ids.origin, boot: ids.boot, sequence };
@@ -542,7 +542,8 @@ impl Stage {
                 origin: heard.id.origin,
                 boot: heard.id.boot,
                 base: heard.id.sequence - 1,
-                which: 1,
+                count: 1 + heard.more.len() as u32,
+                grafts: false,
             })),
             Record::Want(_)
             | Record::Rumor(_)

@@ -8,16 +8,15 @@ use loom::future::block_on;
 
 use loom::thread::{self, JoinHandle};
 
+use crate::net::Handle;
 use crate::net::lock_free::atomic::AtomicU64;
 use crate::net::lock_free::on_demand::OnDemand;
 use crate::net::lock_free::payloads::Payloads;
 use crate::net::lock_free::queue::Queue;
-use crate::net::lock_free::ring::{Cursor, Ring};
 use crate::net::lock_free::{atomic, seqlock};
 use crate::net::wakeups::doorbell::{Doorbell, Latch, Source, sleep_until};
 use crate::net::wakeups::loop_waker::{LoopWaker, WakeFlag, WakeHandle};
 use crate::net::wakeups::mailbox::{Mailbox, NoItem, from_loop, sleep_for_item};
-use crate::net::{Handle, deliveries};
 use crate::pipe::Pipe;
 use crate::{Registry, Token};
 
@@ -31,7 +30,6 @@ macro_rules! models {
 models! {
     seqlock_reads_are_never_torn: 4,
     on_demand_answers_with_fresh_values: 4,
-    ring_gives_each_item_whole_to_one_reader: 4,
     loop_waker_loses_no_wake_up: 4,
     wake_flag_leaves_no_item_behind: 4,
     queue_passes_each_payload_whole: 3,
@@ -46,7 +44,6 @@ models! {
     mailbox_ends_after_its_last_item: 3,
     mailbox_passes_an_unused_wake_up_on: 3,
     latch_wakes_all_threads: 3,
-    paused_reread_is_resumed: 4,
     pipe_wakes_a_future_for_each_item: 4,
     pipe_wakes_a_future_at_the_end: 4,
 }
@@ -82,24 +79,6 @@ fn on_demand_answers_with_fresh_values() {
         assert_eq!(values.read(), [7]);
     }
     writer.join().unwrap();
-}
-
-/// The ring has one slot, so the writer may reuse it while the slower reader still copies it.
-fn ring_gives_each_item_whole_to_one_reader() {
-    fn pop(ring: &Ring) -> Option<u8> {
-        let mut payload = Vec::new();
-        let record = ring.pop(&mut payload)?;
-        assert_eq!(payload, [record[0] as u8], "record and payload are of one item");
-        Some(payload[0])
-    }
-    let ring = Arc::new(Ring::new(1, 1));
-    let readers = [spawn(&ring, pop), spawn(&ring, pop)];
-    let mut cursor = Cursor::default();
-    let pushed: Vec<u8> = (1..=2).filter(|&n| ring.push(&mut cursor, [n.into(), 0, 0, 0, 0], &[n])).collect();
-    let mut popped: Vec<u8> = readers.into_iter().filter_map(|reader| reader.join().unwrap()).collect();
-    popped.extend(pop(&ring));
-    popped.sort_unstable();
-    assert_eq!(popped, pushed);
 }
 
 /// Runs `round` after each wake-up, in the steps of `Loop::select`, until it returns `true`.
@@ -190,40 +169,67 @@ fn queue_wakes_the_loop_for_an_item_behind_a_slow_sender() {
     senders.into_iter().for_each(|sender| sender.join().unwrap());
 }
 
-fn deliver(writer: &mut deliveries::queue::Deliveries, rumor: u64) {
-    assert_eq!(writer.rumor(&rumor, Some(&[])), 0, "nothing is lost");
-    writer.wake_readers();
+/// Stands for a queue of deliveries, whose rings are those of the crate rtrb and whose readers take turns with a lock.
+#[derive(Default)]
+struct Deliveries {
+    written: AtomicU64,
+    has_ended: atomic::AtomicBool,
+    taken: loom::sync::Mutex<u64>,
+    doorbell: Doorbell,
 }
 
-fn next(reader: &deliveries::queue::Reader) -> Option<u64> {
-    reader.next(Duration::MAX, &mut Vec::new())
+impl Source for Deliveries {
+    fn doorbell(&self) -> &Doorbell {
+        &self.doorbell
+    }
+
+    fn is_ready(&self) -> bool {
+        self.has_ended.load(Acquire) || *self.taken.lock().unwrap() < self.written.load(Acquire)
+    }
+}
+
+impl Deliveries {
+    fn deliver_up_to(&self, rumor: u64) {
+        self.written.store(rumor, Release);
+        self.doorbell.notify();
+    }
+
+    fn next(&self) -> Option<u64> {
+        let take = || {
+            let (mut taken, has_ended) = (self.taken.lock().unwrap(), self.has_ended.load(Acquire));
+            if *taken == self.written.load(Acquire) {
+                return Err(if has_ended { NoItem::Ended } else { NoItem::Empty });
+            }
+            *taken += 1;
+            Ok(*taken)
+        };
+        sleep_for_item([self], Duration::MAX, take).ok()
+    }
 }
 
 fn doorbell_wakes_a_reader_for_each_delivery() {
-    let (mut writer, reader) = deliveries::new(2);
-    let reader = thread::spawn(move || [next(&reader), next(&reader)]);
-    (1..=2).for_each(|rumor| deliver(&mut writer, rumor));
+    let queue = Arc::new(Deliveries::default());
+    let reader = spawn(&queue, |queue| [queue.next(), queue.next()]);
+    (1..=2).for_each(|rumor| queue.deliver_up_to(rumor));
     assert_eq!(reader.join().unwrap(), [Some(1), Some(2)]);
 }
 
 /// One notification announces both deliveries, so the first reader has to wake the second.
 fn doorbell_wakes_both_readers() {
-    let (mut writer, reader) = deliveries::new(12);
-    let reader = Arc::new(reader);
-    let readers = [spawn(&reader, next), spawn(&reader, next)];
-    assert_eq!(writer.rumor(&1, Some(&[])), 0);
-    deliver(&mut writer, 2);
+    let queue = Arc::new(Deliveries::default());
+    let readers = [spawn(&queue, Deliveries::next), spawn(&queue, Deliveries::next)];
+    queue.deliver_up_to(2);
     let mut read = readers.map(|reader| reader.join().unwrap());
     read.sort_unstable();
     assert_eq!(read, [Some(1), Some(2)]);
 }
 
 fn doorbell_wakes_all_readers_at_the_end() {
-    let (mut writer, reader) = deliveries::new(12);
-    let reader = Arc::new(reader);
-    let readers = [spawn(&reader, next), spawn(&reader, next)];
-    assert_eq!(writer.rumor(&1, Some(&[])), 0);
-    drop(writer);
+    let queue = Arc::new(Deliveries::default());
+    let readers = [spawn(&queue, Deliveries::next), spawn(&queue, Deliveries::next)];
+    queue.written.store(1, Release);
+    queue.has_ended.store(true, Release);
+    queue.doorbell.notify_all();
     let mut read = readers.map(|reader| reader.join().unwrap());
     read.sort_unstable();
     assert_eq!(read, [None, Some(1)]);
@@ -231,12 +237,10 @@ fn doorbell_wakes_all_readers_at_the_end() {
 
 /// A thread that waits as `Waiter::wait` does takes nothing, so it has to wake the reader.
 fn doorbell_wakes_a_waiter_and_a_reader() {
-    let (mut writer, reader) = deliveries::new(12);
-    let reader = Arc::new(reader);
-    let waiter = spawn(&reader, |reader| sleep_until([reader], Duration::MAX, || reader.is_ready().then_some(())));
-    let reader = spawn(&reader, next);
-    assert_eq!(writer.rumor(&1, Some(&[])), 0);
-    deliver(&mut writer, 2);
+    let queue = Arc::new(Deliveries::default());
+    let waiter = spawn(&queue, |queue| sleep_until([queue], Duration::MAX, || queue.is_ready().then_some(())));
+    let reader = spawn(&queue, Deliveries::next);
+    queue.deliver_up_to(2);
     assert_eq!((waiter.join().unwrap(), reader.join().unwrap()), (Some(()), Some(1)));
 }
 
@@ -316,15 +320,6 @@ fn latch_wakes_all_threads() {
     let threads = [spawn(&shared, waits), spawn(&shared, waits)];
     shared.0.set_with(|| shared.1.store(1, Relaxed));
     assert!(threads.into_iter().all(|thread| thread.join().unwrap()));
-}
-
-/// The event loop goes on with a reread, or the reader that makes room wakes it.
-fn paused_reread_is_resumed() {
-    let (mut writer, reader) = deliveries::new(2);
-    (1..=2).for_each(|rumor| deliver(&mut writer, rumor));
-    let reader = thread::spawn(move || next(&reader) == Some(1) && reader.lets_reread());
-    let goes_on = writer.may_reread();
-    assert!(reader.join().unwrap() || goes_on);
 }
 
 fn pipe_wakes_a_future_for_each_item() {

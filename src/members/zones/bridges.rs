@@ -175,6 +175,11 @@ impl Members {
         self.bridges_where(cx, |_| true)
     }
 
+    /// Like [`Self::bridges`], but does not keep a new choice.
+    pub(crate) fn present_bridges(&self, cx: &Context) -> impl Iterator<Item = MemberSlot> {
+        (0..self.zones.all().len()).flat_map(move |at| self.topology().bridges_to(cx, at))
+    }
+
     /// Returns the members that forward for this node in those zones where such a member was silent since the last
     /// call.
     pub(crate) fn bridges_after_a_loss(&mut self, cx: &Context) -> Bridges {

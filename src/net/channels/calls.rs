@@ -11,7 +11,7 @@ use core::sync::atomic::AtomicU64;
 use core::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::deliveries::Reread;
+use super::deliveries::{Deliveries, Reread};
 use super::shared::Shared;
 use crate::net::error::CommandError;
 use crate::net::lock_free::queue::{Outlet, Queue, ready_mutex, to_loop};
@@ -26,6 +26,7 @@ pub(crate) struct Turn<'a> {
     pub node: &'a mut Node,
     pub shared: &'a Shared,
     pub rereading: &'a mut Reread,
+    pub deliveries: &'a mut Deliveries,
 }
 
 impl Turn<'_> {

@@ -1,120 +1,193 @@
-//! Carries publications from the program into the event loop: a queue, and slots for the payloads. Both are allocated
-//! at start. The publisher copies its payload into a slot, and the loop copies it out.
+//! Carries publications from the program into the event loop: a ring of bytes, in which the rumors have the form of the
+//! wire already. The loop takes what is there, and cuts it into batches. So a lone rumor never waits for company.
 //!
-//! The loop refuses nothing that is queued. A publication for which the node has no room stays first in the queue. So the
-//! place in the queue is the rumor's sequence number, and a publisher need not wait for the loop.
+//! The loop refuses nothing that is queued. A batch for which the node has no room stays first. So the place in the queue is
+//! the rumor's sequence number, and a publisher need not wait for the loop.
+//!
+//! An urgent rumor does not wait behind a backlog of others. While the node has more of a class than the members take, the
+//! *gate* of that class is closed, and its publishers wait outside. So the queue is soon empty.
 
-use core::sync::atomic::AtomicU64;
-use core::sync::atomic::Ordering::Relaxed;
+use core::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
+use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use crossbeam_utils::CachePadded;
+use rtrb::{Consumer, Producer, RingBuffer};
+
+use crate::config::Limits;
 use crate::net::error::CommandError;
-use crate::net::lock_free::payloads::Payloads;
-use crate::net::lock_free::queue::{Outlet, Queue, Rejected, to_loop};
-use crate::net::wakeups::doorbell::{Doorbell, Source, sleep_until};
+use crate::net::wakeups::doorbell::{Doorbell, sleep_until};
 use crate::net::wakeups::loop_waker::WakeFlag;
 use crate::rumors::Publication;
-use crate::types::{Class, Topic};
+use crate::rumors::publish::{batch_max, payload_max};
+use crate::types::{Class, Refusal, Topic};
+use crate::wire::sections::rumors::take_first_topic;
+use crate::wire::{Contents, RUMOR_HEAD, rumor_len, write_rumor};
 
-/// The highest number of rumors that a node takes from its handles for publication in one round of the event loop.
-pub(crate) const PUBLICATIONS_PER_ROUND: usize = 256;
+/// The second of two bytes that change the class, which is the first. As the length of a rumor, they are impossible.
+const NEW_CLASS: u8 = 0x7f;
+/// The number of bytes that the loop takes out of the ring at once, beyond the longest rumor.
+const STAGED: usize = 16 << 10;
 
-#[derive(Clone, Copy, Debug)]
-struct Queued {
-    topic: Topic,
-    class: Class,
-    len: usize,
+/// Returns the most bytes that one publication takes in the ring.
+const fn slot_len(limits: &Limits) -> usize {
+    RUMOR_HEAD + rumor_len(true, payload_max(limits))
 }
 
-/// The memory through which handles pass rumors to the event loop for publication.
-#[derive(Debug)]
+/// Returns the number of bytes in the ring that only urgent rumors may take.
+const fn reserve(slots: usize, limits: &Limits) -> usize {
+    slots.div_ceil(8) * slot_len(limits)
+}
+
+/// The memory that both sides have, besides the ring.
+#[derive(Debug, Default)]
 struct Common {
-    payloads: Payloads,
-    woken: WakeFlag,
+    /// What the publishers write for each rumor.
+    queued: CachePadded<Queued>,
+    /// The sequence number of the last rumor that the node has accepted.
+    published: CachePadded<AtomicU64>,
+    /// Whether the gate is closed, for urgent rumors and for the others.
+    gates: [AtomicBool; 2],
+    has_ended: AtomicBool,
     /// Wakes the publishers that wait for room.
     room: Doorbell,
-    /// The sequence number of the last publication that is not bulk.
-    last_pressing: AtomicU64,
 }
 
-/// The handles' side of the queue of rumors to publish.
+#[derive(Debug, Default)]
+struct Queued {
+    /// The sequence number of the last rumor that is in the ring, or is being copied there.
+    last: AtomicU64,
+    woken: WakeFlag,
+}
+
+/// The topic and the class of the last rumor in the ring, which the next one has unless it says otherwise.
+#[derive(Clone, Copy, Debug)]
+struct Heading {
+    topic: Topic,
+    class: Class,
+}
+
+const FIRST_HEADING: Heading = Heading { topic: Topic::from_u64(0), class: Class::Urgent };
+
+#[derive(Debug)]
+struct Writing {
+    ring: Producer<u8>,
+    heading: Heading,
+    /// Room for one publication, which enters the ring as a whole.
+    draft: Box<[u8]>,
+}
+
+/// The handles' side of the queue. They take turns with a lock that the event loop never touches.
 #[derive(Debug)]
 pub(crate) struct Publisher {
     common: Arc<Common>,
-    queue: Arc<Queue<Queued>>,
-    slots: u64,
+    writing: CachePadded<Mutex<Writing>>,
+    reserve: usize,
     /// The longest payload.
-    pub len_max: usize,
+    len_max: usize,
 }
 
-/// The event loop's side of the queue of rumors to publish.
+/// The event loop's side of the queue.
 #[derive(Debug)]
 pub(crate) struct Publications {
     common: Arc<Common>,
-    queue: Outlet<Queued>,
-    /// The first publication, if it has left its slot. Its payload is in `payload`.
-    first: Option<Queued>,
-    payload: Box<[u8]>,
+    ring: Consumer<u8>,
+    /// `staged[begin..end]` has left the ring.
+    staged: Box<[u8]>,
+    begin: usize,
+    end: usize,
+    heading: Heading,
+    /// The most rumors and bytes of a batch.
+    batch_max: (u8, usize),
+    /// Whether the ring has more room than when the publishers were last woken.
+    has_more_room: bool,
 }
 
-/// Makes a queue for `slots` publications, with payloads of at most `len_max` bytes.
-pub(crate) fn publications(slots: usize, len_max: usize) -> (Publisher, Publications) {
-    let (woken, room, last_pressing) = Default::default();
-    let common = Arc::new(Common { payloads: Payloads::new(slots, len_max), woken, room, last_pressing });
-    let (sender, queue) = to_loop(slots);
-    let publisher = Publisher { common: Arc::clone(&common), queue: sender, slots: slots as u64, len_max };
-    (publisher, Publications { common, queue, first: None, payload: vec![0; len_max].into_boxed_slice() })
+/// Makes a queue for `slots` publications of the greatest length.
+pub(crate) fn publications(slots: usize, limits: &Limits) -> (Publisher, Publications) {
+    let (common, reserve) = (Arc::<Common>::default(), reserve(slots, limits));
+    let (producer, ring) = RingBuffer::new(slots * slot_len(limits) + reserve);
+    let writing = Writing { ring: producer, heading: FIRST_HEADING, draft: vec![0; slot_len(limits)].into() };
+    let writing = CachePadded::new(Mutex::new(writing));
+    let publisher = Publisher { common: Arc::clone(&common), writing, reserve, len_max: payload_max(limits) };
+    let (staged, batch_max) = (vec![0; STAGED + slot_len(limits)].into(), batch_max(limits));
+    let heading = FIRST_HEADING;
+    (publisher, Publications { common, ring, staged, begin: 0, end: 0, heading, batch_max, has_more_room: false })
 }
 
 impl Publisher {
-    /// Queues a publication whose payload has at most `len_max` bytes, and returns its sequence number. Waits up to
+    /// Queues a publication, and returns its sequence number. Waits up to
     /// `timeout` for room. It does not wake the event loop: see [`Publisher::claim_wake_up`].
+    #[inline]
     pub(crate) fn put(&self, publication: &Publication<'_>, timeout: Duration) -> Result<u64, CommandError> {
-        let Publication { topic, class, payload } = *publication;
-        let push =
-            || match self.queue.push(|slot| Queued { topic, class, len: self.common.payloads.put(slot, payload) }) {
-                Ok(position) => Some(Ok(position + 1)),
-                Err(Rejected::Closed) => Some(Err(CommandError::Stopped)),
-                Err(Rejected::Full) => None,
-            };
-        let sequence = push().or_else(|| sleep_until([self], timeout, push)).unwrap_or(Err(CommandError::QueueFull))?;
-        if class != Class::Bulk {
-            self.common.last_pressing.store(sequence, Relaxed);
-        }
-        Ok(sequence)
+        let wait = || sleep_until([&self.common.room], timeout, || self.try_put(publication));
+        self.try_put(publication).or_else(wait).unwrap_or(Err(CommandError::QueueFull))
     }
 
-    /// Whether the event loop has taken the publication with this sequence number out of the queue.
+    /// Refuses a payload that is too long.
+    #[inline]
+    pub(crate) const fn check(&self, payload: &[u8]) -> Result<(), CommandError> {
+        let (got, max) = (payload.len(), self.len_max);
+        if got > max { Err(CommandError::Refused(Refusal::PayloadTooLong { got, max })) } else { Ok(()) }
+    }
+
+    /// Like [`Publisher::put`], but returns `None` at once if there is no room.
+    #[inline]
+    pub(crate) fn try_put(
+        &self,
+        &Publication { topic, class, payload }: &Publication<'_>,
+    ) -> Option<Result<u64, CommandError>> {
+        let (common, is_urgent) = (&*self.common, class == Class::Urgent);
+        if let Err(too_long) = self.check(payload) {
+            return Some(Err(too_long));
+        }
+        if common.has_ended.load(Relaxed) {
+            return Some(Err(CommandError::Stopped));
+        }
+        if common.gates[usize::from(!is_urgent)].load(Relaxed) {
+            return None;
+        }
+        let mut writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let Writing { ring, heading, draft } = &mut *writing;
+        let mut len = 0;
+        if class != heading.class {
+            draft[..RUMOR_HEAD].copy_from_slice(&[class as u8, NEW_CLASS]);
+            len = RUMOR_HEAD;
+        }
+        len += write_rumor(&mut draft[len..], Some(topic).filter(|topic| *topic != heading.topic), payload);
+        let needed = len + if is_urgent { 0 } else { self.reserve };
+        if ring.cached_slots() < needed && ring.slots() < needed {
+            return None;
+        }
+        let sequence = common.queued.last.load(Relaxed) + 1;
+        common.queued.last.store(sequence, Release);
+        ring.push_entire_slice(&draft[..len]).ok()?;
+        *heading = Heading { topic, class };
+        Some(Ok(sequence))
+    }
+
+    /// Whether the node has accepted the publication with this sequence number.
     pub(crate) fn is_taken(&self, sequence: u64) -> bool {
-        self.queue.taken() >= sequence
+        self.common.published.load(Acquire) >= sequence
     }
 
     /// Notes that the event loop is woken for the queued publications. If it returns `true`, the caller must wake the
     /// loop. Otherwise another publisher has done so already.
+    #[inline]
     pub(crate) fn claim_wake_up(&self) -> bool {
-        self.common.woken.set()
-    }
-}
-
-impl Source for Publisher {
-    fn doorbell(&self) -> &Doorbell {
-        &self.common.room
-    }
-
-    fn is_ready(&self) -> bool {
-        self.queue.claimed() < self.queue.taken() + self.slots
+        self.common.queued.woken.set()
     }
 }
 
 impl Publications {
-    pub(crate) const fn memory_bytes(slots: usize, len_max: usize) -> usize {
-        Payloads::memory_bytes(slots, len_max) + Queue::<Queued>::memory_bytes(slots) + len_max
+    pub(crate) const fn memory_bytes(slots: usize, limits: &Limits) -> usize {
+        (slots + 2) * slot_len(limits) + reserve(slots, limits) + STAGED
     }
 
     /// Whether no publication waits.
     pub(crate) fn is_empty(&self) -> bool {
-        self.first.is_none() && self.queue.is_empty()
+        self.begin == self.end && self.ring.is_empty()
     }
 
     /// Returns the number of publications that wait.
@@ -124,50 +197,75 @@ impl Publications {
 
     /// Returns the sequence number of the last publication that a handle has begun to queue.
     pub(crate) fn end(&self) -> u64 {
-        self.queue.claimed()
+        self.common.queued.last.load(SeqCst)
     }
 
     /// Returns the sequence number of the last publication that the node has accepted.
     pub(crate) fn published(&self) -> u64 {
-        self.queue.taken() - u64::from(self.first.is_some())
-    }
-
-    /// Whether a publication waits that is not bulk.
-    pub(crate) fn has_pressing(&self) -> bool {
-        self.common.last_pressing.load(Relaxed) > self.published()
+        self.common.published.load(Relaxed)
     }
 
     /// Begins to take publications. Returns whether any wait. The next publication that is queued after this call wakes
     /// the event loop again.
     pub(crate) fn begin(&self) -> bool {
-        self.common.woken.clear();
+        self.common.queued.woken.clear();
         !self.is_empty()
     }
 
-    /// Returns the first publication. It stays the first until [`Publications::remove_first`].
-    pub(crate) fn first(&mut self) -> Option<Publication<'_>> {
-        self.first = self.first.or_else(|| {
-            self.queue.pop_with(|slot, queued| {
-                self.common.payloads.take(slot, &mut self.payload[..queued.len]);
-                queued
-            })
-        });
-        self.first.map(|Queued { topic, class, len }| Publication { topic, class, payload: &self.payload[..len] })
+    /// Returns the next batch, which stays the first until [`Publications::remove_first`].
+    pub(crate) fn first(&mut self) -> Option<(Class, Contents<'_>)> {
+        let (count_max, len_max) = self.batch_max;
+        if self.end - self.begin < self.staged.len() - STAGED + len_max {
+            self.stage_more();
+        }
+        if let [class, NEW_CLASS, ..] = self.staged[self.begin..self.end] {
+            self.heading.class = Class::from_code(class).expect("a publisher has written a class");
+            self.begin += RUMOR_HEAD;
+        }
+        if let Some(topic) = take_first_topic(&mut self.staged[self.begin..self.end]) {
+            self.heading.topic = topic;
+            self.begin += size_of::<u64>();
+        }
+        let contents = Contents::leading(self.heading.topic, &self.staged[self.begin..self.end], count_max, len_max);
+        (contents.count > 0).then_some((self.heading.class, contents))
     }
 
-    pub(crate) const fn remove_first(&mut self) {
-        self.first = None;
+    fn stage_more(&mut self) {
+        if !self.ring.is_empty() {
+            self.staged.copy_within(self.begin..self.end, 0);
+            self.end -= core::mem::take(&mut self.begin);
+            self.end += self.ring.pop_partial_slice(&mut self.staged[self.end..]).0.len();
+            self.has_more_room = true;
+        }
     }
 
-    /// Wakes a publisher that waits for room. It wakes the next one.
-    pub(crate) fn offer_room(&self) {
-        self.common.room.notify();
+    /// Removes the first batch, which has `count` rumors in `len` bytes, and ends with the topic `topic`.
+    pub(crate) fn remove_first(&mut self, count: u8, len: usize, topic: Topic) {
+        self.begin += len;
+        self.heading.topic = topic;
+        self.common.published.store(self.published() + u64::from(count), Release);
+    }
+
+    /// Closes the gates of the classes of which the node is full, and opens the others. Wakes the publishers if that or the
+    /// ring gives them room.
+    pub(crate) fn offer_room(&mut self, is_full: impl Fn(Class) -> bool) {
+        let mut is_any_open = false;
+        for (gate, is_closed) in self.common.gates.iter().zip([Class::Urgent, Class::Normal].map(is_full)) {
+            is_any_open |= !is_closed;
+            if gate.load(Relaxed) != is_closed {
+                gate.store(is_closed, Relaxed);
+                self.has_more_room |= !is_closed;
+            }
+        }
+        if core::mem::take(&mut self.has_more_room) && is_any_open {
+            self.common.room.notify_all();
+        }
     }
 }
 
 impl Drop for Publications {
     fn drop(&mut self) {
-        self.queue.close();
+        self.common.has_ended.store(true, Relaxed);
         self.common.room.notify_all();
     }
 }
@@ -175,46 +273,52 @@ impl Drop for Publications {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::Rng;
 
-    /// Queues a publication. Returns its sequence number, and whether the event loop has to be woken.
-    fn publish(publisher: &Publisher, payload: &[u8]) -> Result<(u64, bool), CommandError> {
-        let publication = Publication { topic: Topic::from_u64(payload.len() as u64), class: Class::Bulk, payload };
-        publisher.put(&publication, Duration::ZERO).map(|sequence| (sequence, publisher.claim_wake_up()))
+    fn put(publisher: &Publisher, class: Class, payload: &[u8]) -> Result<u64, CommandError> {
+        publisher.put(&Publication { topic: Topic::from_u64(1), class, payload }, Duration::ZERO)
     }
 
     #[test]
-    fn one_wakeup_announces_several_publications() {
-        let (publisher, mut publications) = publications(2, 10);
-        assert_eq!(publish(&publisher, b"one"), Ok((1, true)));
-        assert_eq!(publish(&publisher, b"second"), Ok((2, false)), "it has been called");
-        assert_eq!(publish(&publisher, b""), Err(CommandError::QueueFull));
-        assert!(publications.begin());
-        for (published, expected) in [(0, &b"one"[..]), (1, b"second")] {
-            for _ in 0..2 {
-                let first = publications.first().expect("one waits");
-                assert_eq!((first.payload, first.topic.as_u64()), (expected, expected.len() as u64));
-                assert_eq!(publications.published(), published);
+    fn batches_have_the_rumors_in_their_order() {
+        let (mut rng, limits) = (Rng::from_seed(3), Limits::default());
+        let (publisher, mut publications) = publications(40, &limits);
+        let (mut queued, mut longest) = (std::collections::VecDeque::new(), 0);
+        for _ in 0..500 {
+            let (len_max, variety) = ([1, 70, 1_025][rng.below(3) as usize], [2, 50, 5_000][rng.below(3) as usize]);
+            for _ in 0..rng.below(600) {
+                let mut rarely = || u64::from(rng.below(variety) == 0);
+                let (topic, class) = (Topic::from_u64(rarely()), Class::ALL[rarely() as usize]);
+                let payload = vec![queued.len() as u8; rng.below(len_max) as usize];
+                if publisher.put(&Publication { topic, class, payload: &payload }, Duration::ZERO).is_ok() {
+                    queued.push_back((class, topic, payload));
+                }
             }
-            publications.remove_first();
+            while let Some((class, contents)) = publications.first() {
+                let len = contents.bytes.len();
+                assert!(len <= batch_max(&limits).1 && rumor_len(false, 1_024) <= batch_max(&limits).1);
+                for (topic, payload) in contents {
+                    assert_eq!(Some((class, topic, payload.to_vec())), queued.pop_front());
+                }
+                longest = longest.max(contents.count);
+                let (count, topic) = (contents.count, contents.last_topic());
+                publications.remove_first(count, len, topic);
+            }
+            assert!(queued.is_empty() && publications.is_empty() && publications.len() == 0);
         }
-        assert!(publications.first().is_none() && publications.is_empty());
-        assert_eq!(publish(&publisher, b"x"), Ok((3, true)), "a refusal uses up no number");
-        drop(publications);
-        for _ in 0..3 {
-            assert_eq!(publish(&publisher, b"x"), Err(CommandError::Stopped), "and no slot is lost");
-        }
+        assert_eq!(longest, 64);
     }
 
     #[test]
-    fn a_late_wakeup_does_not_silence_the_next_one() {
-        let (publisher, mut publications) = publications(2, 10);
-        // The event loop takes the publication after it was queued, but before its publisher asks whether to wake it.
-        assert!(!publications.begin());
-        assert_eq!(publish(&publisher, b"early"), Ok((1, true)));
-        assert!(publications.first().is_some());
-        publications.remove_first();
-        // The publisher has woken the event loop for a publication that was taken already. So this round finds nothing.
-        assert!(!publications.begin());
-        assert_eq!(publish(&publisher, b"next"), Ok((2, true)), "the event loop sleeps");
+    fn other_classes_leave_room_for_urgent_rumors() {
+        let (publisher, mut publications) = publications(8, &Limits::default());
+        assert_eq!((0..99).take_while(|_| put(&publisher, Class::Bulk, &[0; 1_024]).is_ok()).count(), 8);
+        assert_eq!(put(&publisher, Class::Urgent, &[0; 1_024]), Ok(9));
+        publications.first();
+        publications.offer_room(|class| class != Class::Urgent);
+        assert_eq!(put(&publisher, Class::Bulk, b""), Err(CommandError::QueueFull), "the gate is closed");
+        assert_eq!(put(&publisher, Class::Urgent, b""), Ok(10));
+        drop(publications);
+        assert_eq!(put(&publisher, Class::Urgent, b""), Err(CommandError::Stopped));
     }
 }

@@ -13,6 +13,7 @@ use super::member_snapshot::Snapshot;
 use super::reports::Reports;
 use super::storage::StorageStatus;
 use super::vitals::{Advertised, KeptWrites, Vitals};
+use crate::config::Limits;
 use crate::net::error::CommandError;
 use crate::net::lock_free::queue::{Queue, Rejected};
 use crate::net::system::address::is_own;
@@ -45,6 +46,9 @@ pub(crate) struct Fixed {
     pub recv_buffer: usize,
     pub send_buffer: usize,
     pub memory_bytes: usize,
+    pub limits: Limits,
+    /// The default size of a subscriber's queue.
+    pub queue_bytes: usize,
     /// Whether the node was created with keys to encrypt datagrams.
     pub has_keys: bool,
     /// Whether the node runs on a network in memory.
@@ -137,6 +141,10 @@ impl Shared {
     /// Wakes the event loop, which then runs a round of this node.
     pub(crate) fn wake(&self) {
         self.waker.wake();
+    }
+
+    pub(crate) fn waker(&self) -> WakeHandle {
+        self.waker.clone()
     }
 
     /// Repeats `wait`, which waits for the given time, until it has a result. Gives up if the event loop has run no

@@ -10,7 +10,7 @@ use std::thread::{self, JoinHandle};
 use super::Loop;
 use super::endpoint::rumor_loops::GroupedLoop;
 use crate::config::{Identity, Params};
-use crate::net::channels::deliveries;
+use crate::net::channels::deliveries::Reader;
 use crate::net::channels::loop_group::LoopGroup;
 use crate::net::error::StartError;
 use crate::net::handle::Handle;
@@ -240,20 +240,21 @@ impl Loop {
             all.push(event_loop);
             others.push(other);
         }
+        let doorbell = Arc::default();
         for (index, event_loop) in all.iter_mut().enumerate() {
             let endpoint = event_loop.first().expect("the event loop was made with a node");
             endpoint.node.divide(index as u8, loops.count, Arc::clone(&group.counters.last));
             endpoint.grouped = Some(GroupedLoop::new(Arc::clone(&group), index, endpoint.node.params().limits()));
             endpoint.only_rumors = index > 0;
-            endpoint.deliveries.set_signal(&handle.0.shared.signal);
+            endpoint.deliveries.share_with(Arc::clone(&doorbell), Arc::clone(&handle.0.shared.signal));
             endpoint.end.group = Some((Arc::clone(&group), index));
             if index == 0 {
                 endpoint.port.deliver_by_loop()?;
             }
         }
         group.set_loops(core::iter::once(&handle).chain(&others).map(|one| Arc::clone(&one.0.shared)).collect());
-        let writers = all.iter_mut().filter_map(Self::first).map(|endpoint| &mut endpoint.deliveries);
-        handle.0.add_loops(others, deliveries::reader_of_all(writers));
+        let all_rumors = Reader::of_all([&handle].into_iter().chain(&others).map(|one| &one.0.own_rumors), doorbell);
+        handle.0.add_loops(others, all_rumors);
         Ok((all, handle))
     }
 

@@ -66,6 +66,7 @@ impl Handle {
     /// # }
     /// ```
     #[must_use]
+    #[inline]
     pub fn next(&self, timeout: Duration) -> Option<Incoming> {
         self.next_reusing(timeout, &mut Vec::new())
     }
@@ -79,7 +80,16 @@ impl Handle {
     /// Like [`Handle::next`], but allocates no memory. The payload of a rumor takes the memory of `spare`, which is
     /// then empty. Move the payload back into `spare` when it has been read. If its capacity is too small, it grows.
     #[must_use]
+    #[inline]
     pub fn next_reusing(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Incoming> {
+        // The other queues have their turn between two batches of rumors.
+        match self.0.rumors().next_of_batch(spare) {
+            Some(delivery) => Some(Incoming::Delivery(delivery)),
+            None => self.next_in_turn(timeout, spare),
+        }
+    }
+
+    fn next_in_turn(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Incoming> {
         let inner = &*self.0;
         if timeout == Duration::ZERO {
             return inner.shared.signal.take_or_lower(|| self.take(spare).ok(), || inner.shared.has_stopped());
@@ -185,7 +195,7 @@ impl Handle {
             0 => inner.events.try_take().inspect(|event| self.note_event(event)).map(Incoming::Event),
             1 => inner.notices.try_take().map(Incoming::Notice),
             2 => inner.changes.try_take().map(Incoming::Change),
-            _ => self.let_reread(inner.rumors().try_read(spare)).map(Incoming::Delivery),
+            _ => inner.rumors().try_read(spare).map(Incoming::Delivery),
         }?;
         inner.turn.store((kind + 1) % KINDS, Relaxed);
         Ok(incoming)

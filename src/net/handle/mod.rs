@@ -6,6 +6,7 @@ mod views;
 
 mod lifecycle;
 mod rumors;
+mod subscriber;
 
 mod incoming;
 mod questions;
@@ -52,6 +53,7 @@ use self::questions::Desk;
 pub use self::questions::{Answers, Asked, Questions};
 pub use self::rumors::RumorReader;
 pub use self::shared_writes::{KeyOp, KeyWrite};
+pub use self::subscriber::{Subscriber, Subscription};
 
 /// Controls a running node. [`Builder::start`](super::Builder::start) returns it.
 ///
@@ -84,6 +86,7 @@ pub use self::shared_writes::{KeyOp, KeyWrite};
 ///
 /// | need | begin at |
 /// |---|---|
+/// | a copy of some topics for each core or task, with borrowed payloads | [`subscriber`](Self::subscriber) |
 /// | several attributes at once, counters, sets | [`set_attributes`](Self::set_attributes), [`add`](Self::add), [`insert`](Self::insert) |
 /// | keys that are durable or expire, merge rules, versions and writers | [`set_with`](Self::set_with), [`write`](Self::write), [`write_shared`](Self::write_shared), [`values`](Self::values), [`shared`](Self::shared) |
 /// | knowing that others hold a write | [`wait_held`](Self::wait_held) |
@@ -151,10 +154,9 @@ pub(crate) struct QueueEnds {
 
 impl Inner {
     /// Adds the event loops that handle only rumors, and the reader of all event loops. Called once, before they run.
-    pub(crate) fn add_loops(&self, loops: Vec<Handle>, mut all_rumors: Reader) {
+    pub(crate) fn add_loops(&self, loops: Vec<Handle>, all_rumors: Reader) {
         // Nothing would replace these copies, so they would keep removed keys in memory.
         loops.iter().filter_map(|other| other.0.keys.get()).for_each(|keys| keys.release());
-        all_rumors.loop_spins = self.own_rumors.loop_spins;
         let is_first_call = self.rumor_loops.set(loops.into()).is_ok() && self.all_rumors.set(all_rumors).is_ok();
         debug_assert!(is_first_call, "the event loops of a node never change");
     }
@@ -165,6 +167,7 @@ impl Inner {
     }
 
     /// Returns the reader of all rumors of the node.
+    #[inline]
     pub(crate) fn rumors(&self) -> &Reader {
         self.all_rumors.get().unwrap_or(&self.own_rumors)
     }

@@ -2,17 +2,15 @@
 
 use core::fmt;
 use core::time::Duration;
-use std::sync::Arc;
 
 use super::Handle;
 use crate::net::channels::deliveries::Reader;
-use crate::net::channels::shared::Shared;
 use crate::net::error::CommandError;
 use crate::net::values::Delivery;
 use crate::node::Input;
 use crate::rumors::publish::refusal_in;
 use crate::rumors::{Order, Publication};
-use crate::types::{Class, NodeId, Part, Phase, Refusal, RumorId, Topic};
+use crate::types::{Class, Name, NodeId, Part, Phase, Refusal, RumorId, Topic};
 
 /// # Rumors: messages to all members
 impl Handle {
@@ -25,6 +23,11 @@ impl Handle {
     /// When the payload is too long, the node has not [joined](Handle::wait_joined) yet or has left, or the event loop hangs.
     pub fn publish(&self, topic: Topic, class: Class, payload: &[u8]) -> Result<RumorId, CommandError> {
         let publication = Publication { topic, class, payload };
+        if self.0.shared.vitals.phase() == Phase::Joined
+            && let Some(queued) = self.0.publisher.try_put(&publication)
+        {
+            return self.hand_to_loop(queued?);
+        }
         let has_ended = |result: &Result<_, _>| *result != Err(CommandError::QueueFull);
         let attempt = |timeout| Some(self.publish_within(&publication, timeout)).filter(has_ended);
         self.0.shared.while_running(attempt).unwrap_or(Err(CommandError::QueueFull))
@@ -45,10 +48,7 @@ impl Handle {
     #[doc(hidden)]
     pub fn publish_within(&self, publication: &Publication<'_>, timeout: Duration) -> Result<RumorId, CommandError> {
         let (shared, publisher) = (&*self.0.shared, &self.0.publisher);
-        let (got, max) = (publication.payload.len(), publisher.len_max);
-        if got > max {
-            return Err(CommandError::Refused(Refusal::PayloadTooLong { got, max }));
-        }
+        publisher.check(publication.payload)?;
         let phase = match shared.vitals.phase() {
             Phase::Joined => Phase::Joined,
             _ if shared.has_stopped() => return Err(CommandError::Stopped),
@@ -62,7 +62,13 @@ impl Handle {
         if phase != Phase::Joined {
             return Err(CommandError::Refused(refusal_in(phase)));
         }
-        let sequence = publisher.put(publication, timeout)?;
+        self.hand_to_loop(publisher.put(publication, timeout)?)
+    }
+
+    /// Wakes the event loop for a publication that is queued, and returns its id.
+    #[inline]
+    fn hand_to_loop(&self, sequence: u64) -> Result<RumorId, CommandError> {
+        let (shared, publisher) = (&*self.0.shared, &self.0.publisher);
         if publisher.claim_wake_up() {
             shared.wake();
         }
@@ -106,27 +112,14 @@ impl Handle {
     /// [`Handle::next_reusing`]. This is the fastest way to read many rumors.
     #[doc(hidden)]
     #[must_use]
+    #[inline]
     pub fn next_rumor_reusing(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
-        self.let_reread(self.0.rumors().next(timeout, spare))
-    }
-
-    /// When too many deliveries wait for the reader, the event loop stops repeating old rumors. If the reader has now
-    /// read enough, this call wakes the loop, so that it goes on. Returns `read` unchanged.
-    pub(crate) fn let_reread<T>(&self, read: T) -> T {
-        if self.0.rumors().lets_reread() {
-            self.0.shared.wake();
-            self.0.rumor_loops().iter().for_each(|other| other.0.shared.wake());
-        }
-        read
+        self.0.rumors().next(timeout, spare)
     }
 
     /// Delivers the retained rumors of an origin again, on all topics and in order, from the sequence number `from` on.
     /// `boot` is the low half of the boot id under which the origin published them. [`Delivery::Reread`] marks the end.
     /// Meanwhile new rumors are delivered as they arrive.
-    ///
-    /// If `from` is far too low, no rumor is found. The node looks up one sequence number after the other. It gives up
-    /// when more than [`Limits::rumors`](crate::Limits::rumors) plus
-    /// [`Limits::rumor_window`](crate::Limits::rumor_window) numbers in a row have no retained rumor.
     ///
     /// # Errors
     /// [`CommandError::TooManyRereads`] when the rumors of 64 origins are being delivered again already. Also when the event
@@ -158,8 +151,7 @@ impl Handle {
 /// A reader does not keep the node from ending.
 pub struct RumorReader {
     reader: Reader,
-    /// The memory of the event loop, by which the reader wakes it.
-    shared: Arc<Shared>,
+    name: Name,
 }
 
 /// # Reading rumors on several threads
@@ -192,7 +184,7 @@ impl Handle {
     #[must_use]
     pub fn rumor_readers(&self) -> Vec<RumorReader> {
         let loops = [self].into_iter().chain(self.0.rumor_loops());
-        loops.map(|one| RumorReader { reader: one.0.own_rumors.clone(), shared: Arc::clone(&one.0.shared) }).collect()
+        loops.map(|one| RumorReader { reader: one.0.own_rumors.clone(), name: self.name() }).collect()
     }
 }
 
@@ -209,16 +201,12 @@ impl RumorReader {
     /// [`Handle::next_reusing`].
     #[must_use]
     pub fn next_reusing(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
-        let read = self.reader.next(timeout, spare);
-        if self.reader.lets_reread() {
-            self.shared.wake();
-        }
-        read
+        self.reader.next(timeout, spare)
     }
 }
 
 impl fmt::Debug for RumorReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RumorReader").field("node", &self.shared.fixed.name).finish_non_exhaustive()
+        f.debug_struct("RumorReader").field("node", &self.name).finish_non_exhaustive()
     }
 }

@@ -4,5 +4,4 @@ pub(crate) mod atomic;
 pub(crate) mod on_demand;
 pub(crate) mod payloads;
 pub(crate) mod queue;
-pub(crate) mod ring;
 pub(crate) mod seqlock;

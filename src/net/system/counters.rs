@@ -101,6 +101,8 @@ counters! {
     rumors_taken,
     /// Rumors lost to the program because it did not read them in time. Retained ones can be read again.
     rumors_unread,
+    /// How often the publishers have stopped waiting for a subscriber of this node, because it was too slow.
+    subscribers_left_behind,
     /// Changes of watched keys lost because the program did not read them in time.
     changes_unread,
     /// The number of times that the event loop published the node's counters for handles.

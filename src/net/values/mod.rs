@@ -16,10 +16,10 @@ use crate::state::{Coverage, Stamp};
 use crate::types::{BootId, Class, Excerpt, Incarnation, MergeRule, Name, NodeId, RumorId, Topic, debug_with_excerpt};
 use crate::wire::{Progress, State};
 
-/// A rumor with its payload. The reader owns this copy.
+/// A rumor with its payload. The reader owns this copy, or borrows it from a [`Subscriber`](crate::net::Subscriber).
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Rumor {
+pub struct Rumor<P = Vec<u8>> {
     /// The id by which the whole cluster knows the rumor.
     pub id: RumorId,
     /// The topic on which the rumor was published.
@@ -33,18 +33,25 @@ pub struct Rumor {
     /// the origin.
     pub hops: u8,
     /// The payload.
-    pub payload: Vec<u8>,
+    pub payload: P,
 }
 
-debug_with_excerpt! { Rumor, "Rumor" { id, topic, class, age, hops; payload } }
+impl<P: AsRef<[u8]>> fmt::Debug for Rumor<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { id, topic, class, age, hops, payload } = self;
+        let mut fields = f.debug_struct("Rumor");
+        fields.field("id", id).field("topic", topic).field("class", class).field("age", age).field("hops", hops);
+        fields.field("payload", &Excerpt(payload.as_ref())).finish()
+    }
+}
 
 /// A rumor, or a report that rumors were lost or that all requested ones were delivered again. The reader gets those of
 /// one [event loop](crate::net::Loops) in the order in which they occur.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Delivery {
+pub enum Delivery<P: AsRef<[u8]> = Vec<u8>> {
     /// A rumor.
-    Rumor(Rumor),
+    Rumor(Rumor<P>),
     /// Rumors of one origin that will never arrive, because no member has them any more.
     Lost {
         /// The origin of the rumors.
@@ -71,6 +78,30 @@ pub enum Delivery {
         /// The sequence of the last retained rumor; 0 when none was retained.
         to: u64,
     },
+}
+
+impl Delivery<&[u8]> {
+    /// Returns the delivery with a copy of the payload.
+    #[must_use]
+    pub fn into_owned(self) -> Delivery {
+        self.copied_into(&mut Vec::new())
+    }
+
+    /// Like [`Self::into_owned`], but the copy takes the memory of `spare`.
+    #[inline]
+    pub(crate) fn copied_into(self, spare: &mut Vec<u8>) -> Delivery {
+        match self {
+            Self::Rumor(Rumor { id, topic, class, age, hops, payload: borrowed }) => {
+                let mut payload = core::mem::take(spare);
+                payload.clear();
+                payload.extend_from_slice(borrowed);
+                Delivery::Rumor(Rumor { id, topic, class, age, hops, payload })
+            }
+            Self::Lost { origin, boot, from, to } => Delivery::Lost { origin, boot, from, to },
+            Self::Resync { lost } => Delivery::Resync { lost },
+            Self::Reread { origin, boot, to } => Delivery::Reread { origin, boot, to },
+        }
+    }
 }
 
 /// The outcome of a question at one member.
@@ -301,13 +332,13 @@ pub struct Member {
 }
 
 /// Prints the id and the beginning of the payload.
-impl fmt::Display for Rumor {
+impl<P: AsRef<[u8]>> fmt::Display for Rumor<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "rumor {}: {:?}", self.id, Excerpt(&self.payload))
+        write!(f, "rumor {}: {:?}", self.id, Excerpt(self.payload.as_ref()))
     }
 }
 
-impl fmt::Display for Delivery {
+impl<P: AsRef<[u8]>> fmt::Display for Delivery<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Rumor(rumor) => rumor.fmt(f),

@@ -36,13 +36,24 @@ pub(crate) trait Source {
     fn is_ready(&self) -> bool;
 }
 
+/// A doorbell by itself is the source for threads that pass no notification on: there is only one, or all are woken.
+impl Source for Doorbell {
+    fn doorbell(&self) -> &Doorbell {
+        self
+    }
+
+    fn is_ready(&self) -> bool {
+        false
+    }
+}
+
 impl Doorbell {
     /// Wakes one thread, if any sleeps. Call this after the source has become ready.
     pub(crate) fn notify(&self) {
         self.sleepers().any(|(seats, seat)| seats.wake(seat));
     }
 
-    /// Wakes all threads, because the source has ended. One that also waits for other sources may sleep on.
+    /// Wakes all threads. One that also waits for other sources may sleep on.
     pub(crate) fn notify_all(&self) {
         for (seats, seat) in self.sleepers() {
             seats.wake(seat);

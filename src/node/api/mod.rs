@@ -3,6 +3,8 @@
 //! The documented ones are what a loop of one's own needs. The hidden ones serve the tools and tests, and have no stable API.
 
 mod averaging;
+#[cfg(feature = "net")]
+mod batches;
 mod commands;
 mod driver;
 mod fences;

@@ -2,8 +2,8 @@
 
 use crate::events::RumorRef;
 use crate::node::Node;
-use crate::rumors::Order;
-use crate::types::{Instant, Phase, RumorId, Topic};
+use crate::rumors::{Interest, Order};
+use crate::types::{Instant, Phase, Refusal, RumorId, Topic};
 
 impl Node {
     /// Returns the id of the last rumor that this node has published.
@@ -13,17 +13,14 @@ impl Node {
         self.rumors.published
     }
 
-    /// Lets streams exceed the default budgets. The caller must [pace](Node::pace_rumor) its publications.
-    #[cfg(feature = "net")]
-    pub(crate) fn use_flow_control(&mut self) {
-        self.rumors.speedup = crate::rumors::Speedup::with_flow_control(&self.cx.params);
-    }
-
-    /// Flow control. If the next rumor must wait for other members, returns the time at which to ask again.
-    #[cfg(feature = "net")]
-    pub(crate) fn pace_rumor(&mut self, now: crate::Instant) -> Option<crate::Instant> {
-        self.set_now(now);
-        self.rumors.pace(&mut self.cx, &self.members)
+    /// Changes who wants the rumors of a topic, or of all topics with `None`.
+    pub(crate) fn change_interest(
+        &mut self,
+        topic: Option<Topic>,
+        change: impl FnOnce(&mut Interest),
+    ) -> Result<(), Refusal> {
+        let max = self.cx.params.limits.topics;
+        if self.rumors.subscriptions.change(topic, change) { Ok(()) } else { Err(Refusal::TooManyTopics { max }) }
     }
 
     /// Lets the other members learn of the last rumor of this node, which has begun to leave. `queued` further rumors wait
@@ -31,22 +28,20 @@ impl Node {
     #[cfg(feature = "net")]
     pub(crate) fn show_last_rumor(&mut self, queued: u32) {
         if !self.rumors.confirmed.is_in_farewell {
-            crate::rumors::publish::show_last_in_farewell(&mut self.cx, &self.members, &mut self.rumors, queued);
+            crate::rumors::publish::handover::show_last_in_farewell(
+                &mut self.cx,
+                &self.members,
+                &mut self.rumors,
+                queued,
+            );
         }
-    }
-
-    /// Makes room for a bulk rumor of this length as for an urgent one, because such a one waits behind it.
-    #[cfg(feature = "net")]
-    pub(crate) fn make_room_for_rumor(&mut self, now: crate::Instant, len: usize) {
-        self.set_now(now);
-        let _or_it_waits = self.rumors.make_room(&mut self.cx, &self.members, len, crate::Class::Urgent);
     }
 
     /// Returns the order in which this node delivers the rumors of a topic, or `None` if it has not subscribed to it.
     #[doc(hidden)]
     #[must_use]
     pub fn order_of(&self, topic: Topic) -> Option<Order> {
-        self.rumors.subscriptions.order(topic)
+        self.rumors.subscriptions.interest(topic).own
     }
 
     /// Whether every rumor published from now on will reach this node or be reported as lost. This holds once the node

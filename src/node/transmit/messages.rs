@@ -6,6 +6,7 @@ use crate::members::join::pages::RequestedPages;
 use crate::members::messages::HelloAnswer;
 use crate::members::probes::nonce;
 use crate::node::Node;
+use crate::rumors::Peer;
 use crate::state::messages::survey_of_logs::Question;
 use crate::wire::{Kind, RawAck, RawAverages, RawHello, RawLeave, RawNack, RawPageRequest, RawPing, RawWhois, Writer};
 
@@ -73,23 +74,39 @@ impl Node {
                 outgoing,
                 writer,
             ),
-            Message::Rumors => {
+            Message::Rumors { .. } => self.rumors.write_push(&mut self.cx, &self.members, writer),
+            Message::Poll { event_loop } => {
                 if let Some(slot) = self.members.table.slot_of(outgoing.receiver) {
-                    self.rumors.write_push(&mut self.cx, &self.members, slot, writer);
+                    self.rumors.flow.write_poll(
+                        &self.rumors.origins,
+                        &mut self.cx,
+                        &self.members,
+                        Peer { slot, event_loop },
+                        writer,
+                    );
+                }
+            }
+            Message::Report { event_loop } => {
+                if let Some(slot) = self.members.table.slot_of(outgoing.receiver) {
+                    self.rumors.flow.write_report(
+                        &self.rumors.origins,
+                        &mut self.cx,
+                        Peer { slot, event_loop },
+                        writer,
+                    );
                 }
             }
             Message::OwnDigest => self.rumors.write_own_digest(&mut self.cx, writer),
             Message::RumorWants { .. } => self.rumors.write_rumor_wants(&mut self.cx, outgoing, writer),
-            Message::RumorSupply { .. } => self.rumors.write_supply(&mut self.cx, outgoing, writer),
             Message::StreamWants { .. } => {
                 self.rumors.write_rumor_ids(&mut self.cx, Kind::RumorWants, outgoing, writer)
             }
             Message::RumorFeedback { .. } => {
                 self.rumors.write_rumor_ids(&mut self.cx, Kind::RumorFeedback, outgoing, writer)
             }
-            Message::StreamTails => {
+            Message::StreamTails { event_loop } => {
                 if let Some(slot) = self.members.table.slot_of(outgoing.receiver) {
-                    self.rumors.write_tails(&mut self.cx, &self.members, slot, writer);
+                    self.rumors.write_tails(&mut self.cx, &self.members, Peer { slot, event_loop }, writer);
                 }
             }
             Message::RumorSync => {

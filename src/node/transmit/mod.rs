@@ -4,8 +4,6 @@ mod bridges;
 mod gossip_round;
 mod messages;
 
-use core::ops::ControlFlow;
-
 use super::{Node, Transmit};
 use crate::bounded::MemberSlot;
 use crate::context::{Message, Outgoing, Timer};
@@ -13,7 +11,6 @@ use crate::members::probes::nonce::{self, Nonce};
 use crate::members::updates::UpdateClass;
 use crate::members::updates::queue::Form;
 use crate::members::zones::Zones;
-use crate::members::zones::bridges::Bridges;
 use crate::questions::messages::question_piece;
 use crate::seal::Key;
 use crate::types::{BootId, Phase};
@@ -51,10 +48,7 @@ impl Node {
             self.members.withdraw_padded_ping(outgoing);
             return None;
         }
-        let event_loop = match message {
-            Message::Rumors => self.rumors.receiving_loop(),
-            _ => 0,
-        };
+        let event_loop = message.event_loop();
         let unknown = slot.is_none_or(|slot| self.members.may_be_unknown_to(&self.cx, slot));
         let counter = self.cx.next_packet_counter();
         let header = self.header(message, unknown, boot, counter);
@@ -90,7 +84,7 @@ impl Node {
     /// Whether the rate limits permit a message now. `slot` is the receiver, if it is a member. Probes and their
     /// answers are always permitted.
     fn is_permitted(&mut self, message: Message, slot: Option<MemberSlot>) -> bool {
-        if message.is_immediate() || self.is_prepaid(message) {
+        if message.is_immediate() || self.is_free(message) {
             return true;
         }
         let (now, zones) = (self.cx.now(), &self.members.zones);
@@ -129,7 +123,9 @@ impl Node {
         debug_assert!(len <= room, "no datagram is longer than the path permits");
         debug_assert!(!is_immediate || len <= MIN_MAX_DATAGRAM, "probes fit every path");
         debug_assert!(!matches!(message, Message::PaddedPing { .. }) || len == room, "its ack proves a length");
-        if !is_immediate && !self.is_prepaid(message) {
+        // Polls and reports never wait, but the rumors that cause them make up for that.
+        let is_of_link = matches!(message, Message::Poll { .. } | Message::Report { .. });
+        if !is_immediate && !self.is_free(message) || is_of_link && !self.cx.params.has_default_budgets {
             self.cx.budgets.bytes.take(now, len as u32);
         }
         self.cx.counters.datagrams_sent += 1;
@@ -169,7 +165,7 @@ impl Node {
     /// Whether [`Self::next_transmit`] would do nothing. Drivers poll until they get `None`, so this case is frequent.
     pub(super) fn has_nothing_to_send(&self) -> bool {
         self.cx.outbox.is_empty()
-            && self.rumors.collects()
+            && !self.rumors.may_push()
             && !self.members.push.is_waiting()
             && !self.states.has_state_to_push()
             && !self.questions.may_send()
@@ -187,16 +183,28 @@ impl Node {
         !self.cx.outbox.is_empty()
     }
 
-    /// Writes the next datagram: first new rumors, then the messages in the outbox, then questions and answers.
+    /// Writes the next datagram: first rumors, then the messages in the outbox, then questions and answers. After each train of
+    /// rumors, the others have their turn.
     pub(super) fn next_transmit(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         if !self.cx.is_congested() {
             if self.members.push.is_waiting() || self.states.has_state_to_push() {
                 self.push_updates_and_state();
             }
-            if let Some(transmit) = self.push_rumors(buf) {
+            if !self.rumors.flow.links.yields
+                && let Some(transmit) = self.push_rumors(buf)
+            {
                 return Some(transmit);
             }
         }
+        let transmit = self.next_message(buf);
+        if transmit.is_some() || !core::mem::take(&mut self.rumors.flow.links.yields) || self.cx.is_congested() {
+            return transmit;
+        }
+        self.push_rumors(buf).or_else(|| self.next_message(buf))
+    }
+
+    /// Writes the next message of the outbox, or else of the questions.
+    fn next_message(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         let mut discarded = 0;
         while let Some(outgoing) = &self.cx.next_outgoing() {
             if let Some(transmit) = self.write_datagram(outgoing, buf) {
@@ -248,7 +256,7 @@ impl Node {
         // Datagrams of eager push carry only membership updates in addition: there are many of them, and other content
         // can wait for a gossip round. The same holds for reports of duplicates, whose receiver has just sent rumors,
         // and has most of what this node could add.
-        let only_updates = matches!(message, Message::Rumors | Message::RumorFeedback { .. });
+        let only_updates = matches!(message, Message::Rumors { .. } | Message::RumorFeedback { .. });
         // Rumors and state reach another zone only through the members chosen to relay them there (see `bridges.rs`).
         let is_near = !self.members.zones.is_far(receiver);
         let content = Content {
@@ -304,35 +312,37 @@ impl Node {
 
 /// Writes the datagrams of the eager push of rumors. They do not wait in the outbox.
 impl Node {
-    /// Whether the datagram that is being written belongs to a stream that may exceed the budgets.
-    const fn is_prepaid(&self, message: Message) -> bool {
-        matches!(message, Message::Rumors) && self.rumors.speedup.is_prepaid
+    /// Whether the datagram that is being written belongs to a stream to which no budget applies.
+    const fn is_free(&self, message: Message) -> bool {
+        matches!(message, Message::Rumors { .. }) && self.rumors.budgets.is_free
     }
 
-    /// Writes the next datagram with new rumors. Returns `None` if none is left to forward, or if a budget is used up.
+    /// Writes the next datagram of a link. Returns `None` if none has anything that it may send.
     fn push_rumors(&mut self, buf: &mut [u8]) -> Option<Transmit> {
         // A node that has left sends nothing, not even rumors that a budget has delayed.
-        if self.rumors.collects() || !self.cx.is_member() {
+        if !self.rumors.may_push() || !self.cx.is_member() {
             return None;
         }
-        loop {
-            if self.rumors.needs_batch() {
-                let has_own = self.members.zones.uses_bridges() && self.rumors.has_new_own_rumor(&self.cx);
-                let bridges = if has_own { self.members.bridges(&self.cx) } else { Bridges::new() };
-                self.rumors.begin_batch(&mut self.cx, &self.members, &bridges);
-            }
-            let ControlFlow::Break(peer) = self.rumors.next_push(&mut self.cx, &self.members) else { continue };
-            let (peer, before) = (peer?, self.rumors.push_progress());
-            if let Some(transmit) = self.write_datagram(&self.members.table.outgoing(peer, Message::Rumors), buf) {
-                if !self.is_prepaid(Message::Rumors) {
-                    self.rumors.budgets.bytes.take(self.cx.now(), transmit.len as u32);
-                }
-                if self.members.zones.is_far(peer) {
-                    self.members.check_bridge(&mut self.cx, peer);
+        self.renew_bridges();
+        for _ in 0..DISCARDED_MAX {
+            let peer = self.rumors.next_push(&mut self.cx, &self.members)?;
+            let outgoing = self.members.table.outgoing(peer.slot, Message::Rumors { event_loop: peer.event_loop });
+            if let Some(transmit) = self.write_datagram(&outgoing, buf) {
+                self.rumors.note_pushed(&mut self.cx, &self.members, transmit.len);
+                if self.members.zones.is_far(peer.slot) {
+                    self.members.check_bridge(&mut self.cx, peer.slot);
                 }
                 return Some(transmit);
             }
-            self.rumors.skip_if_stuck(before);
+        }
+        self.cx.arm_earlier(Timer::RumorPush, self.cx.now());
+        None
+    }
+
+    /// Chooses the bridges anew if the members have changed, since this node's own rumors may go to them next.
+    fn renew_bridges(&mut self) {
+        if self.members.zones.uses_bridges() && self.rumors.flow.own.is_due {
+            self.members.bridges(&self.cx);
         }
     }
 }

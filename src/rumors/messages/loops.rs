@@ -7,7 +7,7 @@
 
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
 
-use crate::context::{QueuedExtension, SendMode, Sender};
+use crate::context::{Context, QueuedExtension, SendMode, Sender};
 use crate::rumors::Rumors;
 use crate::types::LOOPS_MAX;
 use crate::wire::Record;
@@ -47,9 +47,10 @@ impl QueuedExtension for RawLoops {
 
 impl Rumors {
     /// Notes the number of event loops of a member.
-    pub(crate) fn on_loops(&mut self, sender: Sender, loops: RawLoops) {
+    pub(crate) fn on_loops(&mut self, cx: &mut Context, sender: Sender, loops: RawLoops) {
+        cx.pass_to_all();
         if sender.slot.is_some() {
-            self.peer_loops.note(sender.boot, loops.count);
+            self.flow.links.peer_loops.note(sender.boot, loops.count);
         }
     }
 }

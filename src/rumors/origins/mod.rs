@@ -5,6 +5,7 @@ mod marks;
 mod requests;
 mod settling;
 mod stream_links;
+mod targets;
 mod window;
 
 use core::num::NonZeroU64;
@@ -22,8 +23,8 @@ use window::Bitmaps;
 pub(crate) use marks::{ENDS_MIN, Instance, Mark, Marks, Standing, settled_sum};
 pub(crate) use requests::{Cause, LossReports, RumorRequests, Waits};
 pub(crate) use settling::FreshOrigins;
-pub(crate) use stream_links::{LINKS_MAX, Via};
-pub(crate) use window::{Marked, SequenceWindow};
+pub(crate) use stream_links::Via;
+pub(crate) use window::SequenceWindow;
 
 /// The maximum distance between a sequence number and the highest known one. A higher number is taken for corrupt. A
 /// node may meet an origin at any age, and one that publishes 200,000 rumors a second needs 11 years to get so far.
@@ -55,15 +56,13 @@ pub enum Start {
 }
 
 /// The receive state for one origin: one instance of a node that publishes rumors.
-// The fields that each new rumor updates come first.
 #[derive(Clone, Debug)]
-#[repr(C, align(64))]
 pub struct Origin {
     /// The id of the origin.
     pub id: NodeId,
     /// The lower half of the origin's boot id, which is random for each process.
     pub boot: u32,
-    /// The number of this origin's rumors that this node retains for other members.
+    /// The number of this origin's batches that this node retains for other members.
     pub retained: u32,
     /// The sequence numbers of the rumors that have arrived.
     pub window: SequenceWindow,
@@ -87,8 +86,13 @@ pub struct Origin {
     pub start: Start,
     /// The number of tail loss probes that are still to follow the last rumor that this node has forwarded.
     pub probes_left: u8,
-    /// The number of retained rumors that are not delivered yet, because an earlier one is missing.
+    /// The number of retained batches that are not delivered yet, because an earlier rumor is missing.
     pub held: u32,
+    /// The number of this node's own last rumors that wait for their release. Digests do not show them, since members would
+    /// request them in vain.
+    pub withheld: u32,
+    /// The usual number of rumors in its batches. Requests for missing rumors are measured in this unit.
+    pub batch_len: u8,
     /// The Plumtree links for this origin, used while it publishes steadily.
     pub links: StreamLinks,
     /// The cached digest. A node sends the same digest about a dozen times, to several peers in several rounds.
@@ -105,8 +109,6 @@ pub struct Origin {
     /// The members that have reported that they cannot supply the missing rumors.
     pub loss_reports: LossReports,
 }
-
-const _: () = assert!(size_of::<Origin>() <= 256, "an origin must fit into four cache lines");
 
 impl Origin {
     /// Returns the id of the last rumor that this node knows of.
@@ -135,14 +137,21 @@ impl Origin {
         !self.window.has_gap() && self.gap.is_none() && self.requests.is_empty()
     }
 
-    /// Counts a new, retained rumor. If the previous one arrived before `pause_cutoff`, resets the [`StreamLinks`]
-    /// first. See [`StreamLinks::note_rumor`] for `from`.
-    pub fn note_rumor(&mut self, now: Instant, published_at: Instant, pause_cutoff: Instant, from: Option<Via>) {
-        self.retained += 1;
+    /// Notes a batch of `count` new rumors. If the previous one arrived before `pause_cutoff`, resets the [`StreamLinks`]
+    /// first. See [`StreamLinks::note_rumors`] for `from`.
+    pub fn note_rumors(
+        &mut self,
+        now: Instant,
+        published_at: Instant,
+        pause_cutoff: Instant,
+        count: u8,
+        from: Option<Via>,
+    ) {
+        self.batch_len = count.max(self.batch_len - self.batch_len.div_ceil(16));
         if self.last_arrival < pause_cutoff {
             self.links.end_stream();
         }
-        self.links.note_rumor(now, from);
+        self.links.note_rumors(now, count, from);
         (self.last_arrival, self.last_published) = (now, self.last_published.max(published_at));
     }
 
@@ -164,7 +173,7 @@ impl Origin {
         }
     }
 
-    /// Notes that a rumor of this origin is no longer retained.
+    /// Notes that the batch that ends with a sequence number is no longer retained.
     pub fn note_eviction(&mut self, sequence: u64) {
         self.supplied_after = self.supplied_after.max(sequence);
         self.retained -= 1;
@@ -235,19 +244,6 @@ impl Origins {
     pub fn find(&self, id: NodeId, boot: u32) -> Option<OriginSlot> {
         let is_it = |origin: &Origin| origin.id == id && origin.boot == boot;
         self.index.find_untagged(key(id, boot), |slot| self.list.get(slot.index()).is_some_and(is_it))
-    }
-
-    /// Whether a rumor and all earlier ones of its origin have arrived, or were given up.
-    #[must_use]
-    pub fn is_complete_up_to(&self, rumor: RumorId) -> bool {
-        self.find(rumor.origin, rumor.boot).is_some_and(|slot| rumor.sequence <= self.get(slot).window.complete())
-    }
-
-    /// Like [`Origins::find`], but also returns the origin.
-    #[must_use]
-    pub fn find_mut(&mut self, id: NodeId, boot: u32) -> Option<(OriginSlot, &mut Origin)> {
-        let slot = self.find(id, boot)?;
-        Some((slot, self.get_mut(slot)))
     }
 
     /// Returns the origin at a slot, if there is one.
@@ -356,6 +352,8 @@ impl Origins {
             probes_left: 0,
             retained: 0,
             held: 0,
+            withheld: 0,
+            batch_len: 1,
             last_arrival,
             last_published: last_arrival,
             in_fingerprint: 0,
@@ -461,8 +459,8 @@ mod tests {
             let mut origins = Origins::new(1, 1, 64);
             let slot = origins.add(NodeId::from_u64(1), 1, SequenceWindow::default(), last).expect("there is room");
             let origin = origins.get_mut(slot);
-            (0..20).for_each(|_| origin.note_rumor(last, last, Instant::ZERO, None));
-            origin.note_rumor(now, now, Instant::from_nanos(cutoff), None);
+            (0..20).for_each(|_| origin.note_rumors(last, last, Instant::ZERO, 1, None));
+            origin.note_rumors(now, now, Instant::from_nanos(cutoff), 1, None);
             assert_eq!(origin.links.is_stream(), goes_on, "cutoff at {cutoff} ns");
         }
     }
@@ -481,7 +479,10 @@ mod tests {
                 }
                 Some(slot) => {
                     let (origin, bits) = origins.with_bits(*slot);
-                    origin.window.mark(bits, origin.window.complete() + 2 + n % 9, |_, _| ());
+                    let later = origin.window.complete() + 2 + n % 9;
+                    if !origin.window.has(bits, later) {
+                        origin.window.mark(bits, later, later);
+                    }
                 }
                 None => {
                     let added = origins.add(id, boot, SequenceWindow::starting_after(n), Instant::ZERO);

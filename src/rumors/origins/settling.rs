@@ -6,6 +6,7 @@ use super::{Origin, Origins, Standing, settled_sum};
 use crate::bounded::{OriginSlot, boxed_slice};
 use crate::context::{Context, Timer};
 use crate::members::Members;
+use crate::rumors::store::evict::Need;
 use crate::rumors::{RUMORS_PER_STEP, Rumors, STEP_PAUSE};
 use crate::types::{Instant, NodeId, Phase};
 
@@ -124,7 +125,7 @@ impl Rumors {
         let now = cx.now();
         let settle = members.settle_time();
         let record = self.origins.get(origin);
-        if self.releases.has(origin) || record.is_fresh {
+        if record.is_fresh || record.withheld > 0 {
             return Some(now + cx.params.gossip_interval);
         }
         debug_assert_eq!(record.held, 0, "no rumor waits for an earlier one if none is missing");
@@ -145,7 +146,7 @@ impl Rumors {
         if now < forgotten_at {
             return Some(forgotten_at);
         }
-        self.evict_expired(cx, members);
+        self.evict_expired(cx);
         if self.origins.get(origin).retained > 0 || self.before_join.defers(origin) {
             return Some(if now < self.evicts_from { self.evicts_from } else { now + cx.params.rumor_retention });
         }
@@ -166,6 +167,7 @@ impl Rumors {
             return false;
         }
         self.set_in_fingerprint(cx.now(), slot, 0);
+        self.flow.streams.remove(slot);
         self.digest_queue.remove(slot);
         self.next_checks.cancel(slot);
         self.origins.remove(slot);
@@ -173,21 +175,25 @@ impl Rumors {
         true
     }
 
-    /// Evicts the rumors that are older than twice the retention time. Does nothing while there are unread events: a
+    /// Evicts the rumors that are older than twice the retention time. Stops at an unread one: a
     /// rumor that was held back for in-order delivery can be that old, and the program must still be able to read it.
-    /// After [`RUMORS_PER_STEP`] rumors, it pauses until `evicts_from`.
-    fn evict_expired(&mut self, cx: &mut Context, members: &Members) {
+    /// After [`RUMORS_PER_STEP`] batches, it pauses until `evicts_from`.
+    fn evict_expired(&mut self, cx: &mut Context) {
         let now = cx.now();
         if now < self.evicts_from {
             return;
         }
         let retention = cx.params.rumor_retention * 2;
         for _ in 0..RUMORS_PER_STEP {
-            let is_old = self.store.oldest().is_some_and(|(_, entry)| entry.published_at + retention <= now);
-            if cx.events.has_new() || !is_old {
+            let oldest = self.store.oldest().map(|(_, batch)| batch);
+            let Some(oldest) = oldest.filter(|batch| batch.published_at + retention <= now) else { return };
+            if oldest.unread > 0 && !cx.deliveries.is_empty() {
                 return;
             }
-            self.evict_rumor(cx, members);
+            match self.need_of(cx, oldest, None) {
+                Need::MustStay => self.store.renew_oldest(),
+                Need::ShouldStay | Need::None => self.evict_oldest(cx),
+            }
         }
         self.evicts_from = now + STEP_PAUSE;
     }

@@ -11,10 +11,10 @@ use crate::bounded::MemberSlot;
 use crate::types::{Instant, Span};
 
 /// The maximum number of Plumtree links, eager or lazy, that a node has for one origin.
-pub const LINKS_MAX: usize = 8;
+const LINKS_MAX: usize = 8;
 /// An origin that publishes this many rumors in close succession counts as a *stream*, and gets a Plumtree.
 const STREAM_AFTER: u8 = 8;
-/// A node's parent in the Plumtree is replaced when more than this many rumors in a row arrive first from other peers.
+/// A node's parent in the Plumtree is replaced when more than this many batches in a row arrive first from other peers.
 const PARENT_MISSES_MAX: u8 = 3;
 /// A new parent is grafted up to this many times, because a graft can be lost.
 const GRAFTS_OF_NEW_PARENT: u8 = 3;
@@ -61,7 +61,7 @@ struct Parent {
     slot: MemberSlot,
     /// The number of hops that the last rumor from this peer had travelled.
     hops: u8,
-    /// The number of rumors in a row that arrived first from other peers.
+    /// The number of batches in a row that arrived first from other peers.
     misses: u8,
     /// How many more prunes of other links come with a graft of this one.
     grafts_left: u8,
@@ -86,10 +86,6 @@ pub struct StreamLinks {
     version: u32,
     /// The number of rumors that the origin has published in close succession. It stops at [`STREAM_AFTER`].
     in_succession: u8,
-    /// The number of eager links in `list`.
-    eager: u8,
-    /// Whether `list` may differ from the default peers for eager push.
-    has_other_peers: bool,
     /// The number of links in `list`.
     len: u8,
     parent: Parent,
@@ -109,11 +105,9 @@ impl StreamLinks {
         *self = Self { version: self.version, ..Self::default() };
     }
 
-    /// Notes a new rumor of the origin. `from` is `None` if its sender must not become the parent.
-    pub fn note_rumor(&mut self, now: Instant, from: Option<Via>) {
-        if !self.is_stream() {
-            self.in_succession += 1;
-        }
+    /// Notes a batch of `count` new rumors. `from` is `None` if its sender must not become the parent.
+    pub fn note_rumors(&mut self, now: Instant, count: u8, from: Option<Via>) {
+        self.in_succession = (self.in_succession + count).min(STREAM_AFTER);
         let Some(Via { slot, hops }) = from else { return };
         if self.parent.slot == slot {
             (self.parent.hops, self.parent.misses) = (hops, 0);
@@ -129,6 +123,12 @@ impl StreamLinks {
     #[must_use]
     pub fn parent(&self) -> Option<MemberSlot> {
         Some(self.parent.slot).filter(|slot| *slot != MemberSlot::NONE)
+    }
+
+    /// Returns the number of hops by which the rumors come from the parent, or 0 if there is none.
+    #[must_use]
+    pub const fn hops(&self) -> u8 {
+        self.parent.hops
     }
 
     /// Returns the parent if this node must graft it, because it prunes another link.
@@ -160,18 +160,6 @@ impl StreamLinks {
         self.version == version && self.len > 0
     }
 
-    /// Whether the links may lead to peers besides the usual ones for eager push, as of the last update.
-    #[must_use]
-    pub const fn has_other_peers(&self) -> bool {
-        self.has_other_peers
-    }
-
-    /// Whether the origin's rumors are pushed to exactly the usual peers for eager push, as of the last update.
-    #[must_use]
-    pub const fn are_all_default_and_eager(&self) -> bool {
-        !self.has_other_peers && self.eager == self.len
-    }
-
     /// Updates the links when the membership has changed or the stream begins. Removes the links to peers that are
     /// down. Then adds eager links to `default_peers`, the usual peers for eager push, until there are as many links as
     /// those.
@@ -191,8 +179,6 @@ impl StreamLinks {
             self.links().iter().all(|link| is_up(link.slot())),
             "rumors are forwarded to members that are up"
         );
-        self.count_eager();
-        self.has_other_peers = !self.links().iter().map(|link| link.slot()).eq(default_peers.iter().copied());
     }
 
     fn links(&self) -> &[StreamLink] {
@@ -207,7 +193,7 @@ impl StreamLinks {
     fn add(&mut self, link: StreamLink) {
         if let Some(unused) = self.list.get_mut(usize::from(self.len)) {
             *unused = link;
-            (self.len, self.has_other_peers) = (self.len + 1, true);
+            self.len += 1;
         }
     }
 
@@ -216,7 +202,6 @@ impl StreamLinks {
         if let Some(link) = self.link_to(slot) {
             *link = StreamLink::lazy(slot);
         }
-        self.count_eager();
     }
 
     /// Makes the link to a peer eager, adding it if necessary, because the peer has requested a missing rumor. Does
@@ -230,39 +215,13 @@ impl StreamLinks {
         } else if usize::from(self.len) < LINKS_MAX {
             self.add(StreamLink::eager(slot));
         } else if let Some(lazy) = self.list.iter_mut().rfind(|link| link.is_lazy()) {
-            (*lazy, self.has_other_peers) = (StreamLink::eager(slot), true);
+            *lazy = StreamLink::eager(slot);
         }
-        self.count_eager();
-    }
-
-    fn count_eager(&mut self) {
-        self.eager = self.eager_peers().count() as u8;
     }
 
     /// Returns the slots of the peers to which this node pushes the stream.
     pub fn eager_peers(&self) -> impl Iterator<Item = MemberSlot> + '_ {
         self.links().iter().filter(|link| !link.is_lazy()).map(|link| link.slot())
-    }
-
-    /// Whether this node is a leaf of the tree: its eager links lead only to `sender` and to the origin.
-    #[must_use]
-    pub fn leads_only_back(&self, sender: Option<MemberSlot>, is_origin: impl Fn(MemberSlot) -> bool) -> bool {
-        let leads_back = |slot| sender == Some(slot) || is_origin(slot);
-        if self.branches() {
-            return false;
-        }
-        for link in self.links() {
-            if !link.is_lazy() && !leads_back(link.slot()) {
-                return false;
-            }
-        }
-        true
-    }
-
-    /// Whether there are more than two eager links, so that this node cannot be a leaf of the tree.
-    #[must_use]
-    pub const fn branches(&self) -> bool {
-        self.eager > 2
     }
 
     /// Whether this node pushes the stream to a peer.
@@ -281,7 +240,7 @@ mod tests {
 
     fn stream(from: MemberSlot) -> StreamLinks {
         let mut links = StreamLinks::default();
-        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some(Via { slot: from, hops: 2 })));
+        (0..STREAM_AFTER).for_each(|_| links.note_rumors(NOW, 1, Some(Via { slot: from, hops: 2 })));
         links.update(1, &[10, 11, 12].map(MemberSlot::new), |_| true);
         links
     }
@@ -300,7 +259,6 @@ mod tests {
         links.graft(MemberSlot::new(11));
         links.graft(MemberSlot::new(40));
         assert_eq!(links.eager_peers().collect::<Vec<_>>(), [10, 11, 12, 40].map(MemberSlot::new));
-        assert!(links.has_other_peers() && !stream(MemberSlot::new(5)).has_other_peers());
         links.prune(MemberSlot::new(12));
         assert!((0..50).filter(|slot| links.is_eager(MemberSlot::new(*slot))).eq([10, 11, 40]));
     }
@@ -320,7 +278,8 @@ mod tests {
     fn only_a_later_parent_is_grafted() {
         let mut links = stream(MemberSlot::new(5));
         assert_eq!(links.take_parent_to_graft(), None);
-        (0..=PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(6), hops: 2 })));
+        (0..=PARENT_MISSES_MAX)
+            .for_each(|_| links.note_rumors(NOW, 1, Some(Via { slot: MemberSlot::new(6), hops: 2 })));
         assert!(core::iter::from_fn(|| links.take_parent_to_graft()).take(9).eq([MemberSlot::new(6); 3]));
     }
 
@@ -337,16 +296,16 @@ mod tests {
     fn ending_a_stream_forgets_its_links() {
         let mut links = stream(MemberSlot::new(5));
         links.end_stream();
-        links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(5), hops: 2 }));
+        links.note_rumors(NOW, 1, Some(Via { slot: MemberSlot::new(5), hops: 2 }));
         assert!(!links.is_stream() && links.eager_peers().count() == 0);
     }
 
     #[test]
     fn a_faster_peer_replaces_the_parent() {
         let mut links = stream(MemberSlot::new(5));
-        (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(6), hops: 2 })));
+        (0..PARENT_MISSES_MAX).for_each(|_| links.note_rumors(NOW, 1, Some(Via { slot: MemberSlot::new(6), hops: 2 })));
         assert!(!links.may_prune(NOW, MemberSlot::new(5), 2, Span::millis(50)), "late a few times");
-        links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(6), hops: 2 }));
+        links.note_rumors(NOW, 1, Some(Via { slot: MemberSlot::new(6), hops: 2 }));
         assert!(
             links.may_prune(NOW, MemberSlot::new(5), 2, Span::millis(50))
                 && !links.may_prune(NOW, MemberSlot::new(6), 2, Span::millis(50))
@@ -356,7 +315,7 @@ mod tests {
     #[test]
     fn shorter_paths_are_pruned_only_later() {
         let mut links = StreamLinks::default();
-        (0..STREAM_AFTER).for_each(|_| links.note_rumor(NOW, Some(Via { slot: MemberSlot::new(5), hops: 3 })));
+        (0..STREAM_AFTER).for_each(|_| links.note_rumors(NOW, 1, Some(Via { slot: MemberSlot::new(5), hops: 3 })));
         let settled = Span::millis(50);
         let cases = [
             // A peer sends a duplicate of a rumor that came from the parent after 3 hops. Columns: the hops of the

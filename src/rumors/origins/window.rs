@@ -16,15 +16,6 @@ pub struct SequenceWindow {
     highest: u64,
 }
 
-/// The result of [`SequenceWindow::mark`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Marked {
-    /// The rumor had not arrived before.
-    New,
-    /// The rumor had arrived before, or was given up.
-    Known,
-}
-
 impl SequenceWindow {
     /// Creates a window in which all sequence numbers up to `complete` count as arrived.
     #[must_use]
@@ -58,49 +49,55 @@ impl SequenceWindow {
         n <= self.complete || n <= self.highest && n - self.complete <= span(bits) && get(bits, n)
     }
 
-    /// Marks a sequence number as received. If it lies beyond the bitmap, the window slides forward, and missing rumors
-    /// that fall out of it are given up. `lost` is called with the first and last number of each such range.
-    pub fn mark(&mut self, bits: &mut [u64], n: u64, lost: impl FnMut(u64, u64)) -> Marked {
-        if self.has(bits, n) {
-            return Marked::Known;
-        }
-        if n - self.complete > span(bits) {
-            self.give_up(bits, n - span(bits), lost);
-        }
-        self.highest = self.highest.max(n);
-        if n == self.complete + 1 {
-            self.complete = n;
-            self.advance(bits);
-        } else {
-            set(bits, n, true);
-        }
-        debug_assert!(self.has(bits, n) && n <= self.highest);
-        Marked::New
-    }
-
-    /// Whether no rumor is missing, and `n` is the sequence number after the highest one.
+    /// Returns whether the rumor `first` has arrived or was given up, and the last number up to `last` to which the same holds.
     #[must_use]
-    pub const fn is_next(&self, n: u64) -> bool {
-        !self.has_gap() && n == self.highest + 1
+    pub fn run_from(&self, bits: &[u64], first: u64, last: u64) -> (bool, u64) {
+        if first <= self.complete {
+            return (true, last.min(self.complete));
+        }
+        let (has_arrived, covered_to) = (self.has(bits, first), last.min(self.highest).min(self.complete + span(bits)));
+        let mut next = first;
+        while next <= covered_to {
+            match run_at(bits, next, covered_to) {
+                (is_set, len) if is_set == has_arrived => next += len,
+                _ => return (has_arrived, next - 1),
+            }
+        }
+        (has_arrived, if has_arrived { covered_to } else { last })
     }
 
-    /// Marks the number after the highest one as received. The window must have no gap.
-    pub fn mark_next(&mut self) {
-        debug_assert!(!self.has_gap());
-        *self = Self::starting_after(self.highest + 1);
+    /// Marks the rumors `first..=last` as received. None may have arrived, and the bitmap must cover them.
+    pub fn mark(&mut self, bits: &mut [u64], first: u64, last: u64) {
+        debug_assert!(self.run_from(bits, first, last) == (false, last) && last - self.complete <= span(bits));
+        self.highest = self.highest.max(last);
+        if first == self.complete + 1 {
+            self.complete = last;
+            return self.advance(bits);
+        }
+        let mut next = first;
+        while next <= last {
+            let len = (64 - next % 64).min(last - next + 1);
+            bits[word_of(bits, next)] |= u64::MAX >> (64 - len) << (next % 64);
+            next += len;
+        }
+    }
+
+    /// Returns the last sequence number before `n` that has arrived or was given up.
+    #[must_use]
+    pub fn arrived_before(&self, bits: &[u64], n: u64) -> u64 {
+        let mut last = (n - 1).min(self.complete + span(bits));
+        while last > self.complete {
+            match bits[word_of(bits, last)] << (63 - last % 64) {
+                0 => last = last.saturating_sub(last % 64 + 1),
+                word => return (last - u64::from(word.leading_zeros())).max(self.complete),
+            }
+        }
+        self.complete
     }
 
     /// Notes that the origin has used this sequence number. The rumor with this number need not have arrived.
     pub fn note_used(&mut self, n: u64) {
         self.highest = self.highest.max(n);
-    }
-
-    /// Marks a rumor as missing again, because it was removed before it could be delivered. It must have arrived, and
-    /// its number must be above the watermark.
-    pub fn unmark(&mut self, bits: &mut [u64], n: u64) {
-        debug_assert!(n > self.complete && n - self.complete <= span(bits), "the bitmap covers {n}");
-        debug_assert!(get(bits, n), "{n} has arrived");
-        set(bits, n, false);
     }
 
     /// Advances the watermark to at least `to`. `lost` is called with the first and last number of each range of
@@ -164,18 +161,20 @@ impl SequenceWindow {
         (0..64).fold(0, |seen, i| seen | u64::from(self.has(bits, base + 1 + i)) << i)
     }
 
-    /// Returns the missing rumors after the sequence number `after`, up to `last`, in groups of 64 numbers. A group is a
-    /// base and a bitmap, as in [`Self::arrived_after`]. Groups without a missing rumor are left out.
-    pub fn missing_groups<'a>(
-        &'a self,
-        bits: &'a [u64],
-        after: u64,
-        last: u64,
-    ) -> impl Iterator<Item = (u64, u64)> + 'a {
-        let last = last.min(self.highest);
-        let groups = (after.max(self.complete)..last).step_by(64);
-        let missing = move |base: u64| !self.arrived_after(bits, base) & u64::MAX >> (64 - (last - base).min(64));
-        groups.map(move |base| (base, missing(base))).filter(|(_, which)| *which != 0)
+    /// Returns the ranges of missing rumors after the sequence number `after`, up to `last`. Each is the number before its
+    /// first rumor, and their count.
+    pub fn missing(&self, bits: &[u64], after: u64, last: u64) -> impl Iterator<Item = (u64, u32)> {
+        let (mut base, last) = (after.max(self.complete), last.min(self.highest));
+        core::iter::from_fn(move || {
+            while base < last {
+                let (has_arrived, end) = self.run_from(bits, base + 1, last);
+                let before = core::mem::replace(&mut base, end);
+                if !has_arrived {
+                    return Some((before, u32::try_from(end - before).unwrap_or(u32::MAX)));
+                }
+            }
+            None
+        })
     }
 }
 
@@ -204,11 +203,6 @@ fn take_run(bits: &mut [u64], first: u64, last: u64) -> (bool, u64) {
     let (is_set, len) = run_at(bits, first, last);
     bits[word_of(bits, first)] &= !(u64::MAX >> (64 - len) << (first % 64));
     (is_set, len)
-}
-
-fn set(bits: &mut [u64], n: u64, on: bool) {
-    let word = &mut bits[word_of(bits, n)];
-    *word = *word & !(1 << (n % 64)) | u64::from(on) << (n % 64);
 }
 
 /// The most wide bitmaps that one search for a free one looks at.
@@ -321,13 +315,18 @@ mod tests {
                 if step % 7 == 0 {
                     window.note_used(n);
                 } else {
-                    let known = come.contains(&n) || given_up.contains(&n);
-                    let marked = window.mark(&mut bits, n, |a, b| {
+                    let end = n + u64::from(rng.below(8));
+                    window.give_up(&mut bits, end.saturating_sub(64 * words as u64), |a, b| {
                         (a..=b).for_each(|n| assert!(!come.contains(&n) && given_up.insert(n), "{n} twice"));
                     });
-                    assert_eq!(marked == Marked::Known, known || given_up.contains(&n), "{n}");
-                    if marked == Marked::New {
-                        come.insert(n);
+                    let is_known = |n: &u64| come.contains(n) || given_up.contains(n);
+                    let (has, last) = window.run_from(&bits, n, end);
+                    assert!((n..=last).all(|n| is_known(&n) == has), "{n} to {last}");
+                    assert!(last == end || is_known(&(last + 1)) != has, "{n} to {last}");
+                    if !has {
+                        assert_eq!(window.arrived_before(&bits, n), (1..n).rfind(is_known).unwrap_or(0));
+                        window.mark(&mut bits, n, last);
+                        come.extend(n..=last);
                     }
                 }
                 if rng.below(100) == 0 {
@@ -357,9 +356,11 @@ mod tests {
         let (mut window, mut bits) = (SequenceWindow::default(), vec![0_u64; 2]);
         let mut lost = Vec::new();
         for n in [1, 2, 5] {
-            window.mark(&mut bits, n, |a, b| lost.push((a, b)));
+            window.mark(&mut bits, n, n);
         }
-        window.mark(&mut bits, 1_000_000, |a, b| lost.push((a, b)));
+        assert!(window.missing(&bits, 0, 9).eq([(2, 2)]));
+        window.give_up(&mut bits, 1_000_000 - 128, |a, b| lost.push((a, b)));
+        window.mark(&mut bits, 1_000_000, 1_000_000);
         assert_eq!(lost, [(3, 4), (6, 1_000_000 - 128)]);
         assert_eq!((window.complete(), window.highest()), (1_000_000 - 128, 1_000_000));
         assert!(window.has(&bits, 1_000_000) && !window.has(&bits, 999_999));
@@ -373,7 +374,7 @@ mod tests {
             let arrived = [2, 30, 64, 65, 200].map(|n| complete + n);
             for n in arrived {
                 assert!(bitmaps.widen_for(a, complete, n, |_| true));
-                window.mark(bitmaps.get_mut(a), n, |_, _| unreachable!("the window does not move"));
+                window.mark(bitmaps.get_mut(a), n, n);
             }
             assert!(
                 (complete + 1..complete + 300).filter(|n| window.has(bitmaps.get(a), *n)).eq(arrived),

@@ -23,10 +23,6 @@ impl Closing {
     /// Takes a step of reporting all missing rumors as lost, and of delivering those that were held behind them.
     /// Returns whether steps are left. No rumor may arrive after the first step.
     pub(crate) fn take_step(&mut self, cx: &mut Context, members: &Members, rumors: &mut Rumors) -> bool {
-        if rumors.releases.is_pending() {
-            rumors.continue_releases(cx);
-            return true;
-        }
         for _ in 0..ORIGINS_PER_STEP {
             if self.next == rumors.origins.end() {
                 return false;

@@ -3,9 +3,9 @@
 use crate::bounded::{Offer, OriginSlot};
 use crate::context::Context;
 use crate::members::Members;
+use crate::rumors::Rumors;
 use crate::rumors::origins::{Origin, Origins};
-use crate::rumors::store::RumorStore;
-use crate::rumors::{RUMORS_PER_STEP, Rumors};
+use crate::rumors::store::{RumorStore, Stored};
 use crate::types::{Instant, RumorId};
 use crate::wire::{Digest, Kind, RawDigest, Writer};
 
@@ -127,38 +127,26 @@ fn renew_digest(
 /// Raises `supplied_after` past the rumors of an origin that this node can no longer supply: they are not retained, or
 /// older than the retention time. The number never falls. `origin` is the slot of `record`.
 ///
-/// Returns the publication time of the first rumor that can be supplied, if there is one. A search through very many
-/// lost rumors ends early with a time that has expired, so that the next digest continues it.
+/// Returns the publication time of the first rumor that can be supplied, if there is one.
 fn update_supplied_after(cx: &Context, record: &mut Origin, origin: OriginSlot, store: &RumorStore) -> Option<Instant> {
-    // Sequence numbers can jump by billions, so bound the loop to the last `reach` numbers. Rumors from before such a
-    // jump are then no longer supplied.
-    let reach = u64::from(cx.params.limits.rumors) + u64::from(cx.params.limits.rumor_window);
-    record.supplied_after = record.supplied_after.max(record.window.complete().saturating_sub(reach));
-    // If a rumor has expired, so have all earlier ones. So the steps double while they meet expired rumors.
-    let mut step = 1;
-    for _ in 0..RUMORS_PER_STEP {
-        let sequence = (record.supplied_after + step).min(record.window.complete());
-        if sequence <= record.supplied_after {
-            return None;
-        }
-        match store.find(origin, sequence).map(|index| store.get(index)) {
-            Some(rumor) if rumor.age(cx.now()) > cx.params.rumor_retention => {
-                (record.supplied_after, step) = (sequence, 2 * step)
-            }
-            Some(_) | None if step > 1 => step /= 2,
-            Some(first) => return Some(first.published_at),
-            None if record.retained == 0 => record.supplied_after = record.window.complete(),
-            None => record.supplied_after = sequence,
-        }
-    }
-    Some(cx.now() - cx.params.rumor_retention)
+    let complete = record.window.complete();
+    // If a rumor has expired, so have all earlier ones.
+    let is_gone =
+        |batch: &Stored| batch.last() <= record.supplied_after || batch.age(cx.now()) > cx.params.rumor_retention;
+    let after = store.last_early(origin, is_gone).map_or(0, Stored::last).min(complete).max(record.supplied_after);
+    let first = store.from(origin, after + 1).next().map(|index| store.get(index)).filter(|it| it.first <= complete);
+    record.supplied_after = after.max(first.map_or(complete, |first| first.first - 1));
+    first.map(|first| first.published_at)
 }
 
 /// Returns a digest with the watermark `complete`, which must not be above the origin's actual watermark.
 fn digest_up_to(origins: &Origins, origin: OriginSlot, complete: u64) -> Digest {
     let record = origins.get(origin);
     debug_assert!(complete <= record.window.complete(), "no rumor up to `complete` is missing");
-    let (ahead, seen) = if complete == record.window.highest() { (0, 0) } else { beyond(origins, origin, complete) };
+    let shown = record.window.highest() - u64::from(record.withheld);
+    let complete = complete.min(shown);
+    let (ahead, seen) =
+        if complete == shown || record.withheld > 0 { (0, 0) } else { beyond(origins, origin, complete) };
     let kept = saturated(complete.saturating_sub(record.supplied_after));
     Digest { origin: record.id, boot: record.boot, complete, ahead, kept, seen }
 }

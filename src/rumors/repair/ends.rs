@@ -166,7 +166,7 @@ impl Rumors {
             if has_expired {
                 let is_kept = self.marks.keep(cx, Mark::new(last, Standing::Ended, by, cx.now()));
                 if is_kept {
-                    emit_lost(&mut cx.events, &mut cx.counters, (id, boot), from, sequence);
+                    emit_lost(cx, (id, boot), from, sequence);
                 }
                 self.lost_ends.add(cx, if is_kept { 1 } else { ENDS_MIN });
                 return is_kept;
@@ -177,7 +177,8 @@ impl Rumors {
         }
         // Another member may still have the rumors, but the sender has none.
         self.on_digest(cx, members, sender, &digest_without_rumors(last));
-        if let Some((_, record)) = self.origins.find_mut(id, boot).filter(|(_, record)| record.last() == last) {
+        if let Some(slot) = self.origins.find(id, boot).filter(|slot| self.origins.get(*slot).last() == last) {
+            let record = self.origins.get_mut(slot);
             record.shown_at = record.shown_at.min(by);
         }
         sequence > highest

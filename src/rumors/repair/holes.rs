@@ -9,29 +9,30 @@
 
 use arrayvec::ArrayVec;
 
-use super::RUNS_MAX;
+use super::{REQUESTED_BATCHES, batch_len};
 use crate::bounded::{MemberSlot, OriginSlot};
-use crate::context::{Context, Message, Timer};
+use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
-use crate::rumors::origins::{Cause, Origins, RumorRequests, Waits};
+use crate::rumors::Rumors;
+use crate::rumors::flow::quiet_time;
+use crate::rumors::messages::polls::Poll;
+use crate::rumors::origins::{Cause, RumorRequests, Waits};
 use crate::rumors::spread::has_fixed_links;
-use crate::rumors::spread::tails::quiet_time;
-use crate::rumors::store::RumorStore;
-use crate::types::{Instant, Span};
+use crate::types::{Class, Instant, Span};
 
 /// The maximum number of holes that are tracked, in all streams together.
-const HOLES_MAX: usize = 32;
-/// The maximum number of rumors in a hole.
-const HOLE_LEN_MAX: u64 = RUNS_MAX as u64 * 64;
+const HOLES_MAX: usize = 96;
+/// The most ranges of rumors in a request for a hole.
+const RANGES_MAX: usize = 8;
 /// The maximum number of requests for a hole.
 const REQUESTS_MAX: u8 = 4;
 /// While a stream keeps arriving, a hole from the digest of another member than the parent waits up to this many timeouts.
 /// That member is usually just nearer to the origin. Requests would graft many links to it, and overload it.
 const PATIENCE: u8 = 16;
-/// The retry budget permits a request for one rumor whenever this many new ones have arrived.
+/// The retry budget permits a request for one batch whenever this many new ones have arrived.
 const ARRIVALS_PER_REQUEST: u64 = 4;
-/// The retry budget saves up requests for at most this many rumors.
-const SAVED_MAX: u64 = 2 * HOLE_LEN_MAX;
+/// The retry budget saves up requests for at most this many batches.
+const SAVED_MAX: u64 = 2 * REQUESTED_BATCHES;
 /// A round trip that is not measured counts as a gossip interval divided by this number.
 const UNKNOWN_ROUND_TRIP_PART: u32 = 16;
 
@@ -74,38 +75,6 @@ impl Hole {
     }
 }
 
-/// The tables that [`Holes`] reads.
-#[derive(Clone, Copy)]
-pub(crate) struct Streams<'a> {
-    pub members: &'a Members,
-    pub origins: &'a Origins,
-    pub store: &'a RumorStore,
-    /// The number of new rumors that have arrived since the start.
-    pub arrived: u64,
-}
-
-impl Streams<'_> {
-    /// Whether an origin publishes steadily, and its last rumor before the first gap has travelled along the tree.
-    fn is_pushed(&self, cx: &Context, origin: OriginSlot) -> bool {
-        let record = self.origins.get(origin);
-        let is_pushed = |index| has_fixed_links(cx, self.store.get(index).class, true);
-        record.links.is_stream() && self.store.find(origin, record.window.complete()).is_some_and(is_pushed)
-    }
-
-    /// Returns the round-trip time to a member. Until that is measured, the time to the stream's parent stands in.
-    fn round_trip(&self, cx: &Context, origin: OriginSlot, slot: MemberSlot) -> Span {
-        let parent = self.origins.get(origin).links.parent().filter(|slot| can_ask(self.members, *slot));
-        let travel_time = self.members.table.travel_time(slot).or_else(|| self.members.table.travel_time(parent?));
-        travel_time.map_or(cx.params.gossip_interval / UNKNOWN_ROUND_TRIP_PART, |time| time * 2)
-    }
-
-    /// Returns the time to wait for a member's answer. It is tighter than for pings, since a needless request costs only
-    /// a second copy.
-    fn timeout(&self, cx: &Context, origin: OriginSlot, slot: MemberSlot) -> Span {
-        self.round_trip(cx, origin, slot).permille(1_125).max(quiet_time(cx))
-    }
-}
-
 /// The holes that this node is requesting, and their retry budget.
 #[derive(Debug)]
 pub(crate) struct Holes {
@@ -127,123 +96,177 @@ impl Holes {
     }
 }
 
-/// A token bucket that fills with the number of new rumors, and not with time.
+/// A token bucket that fills with the number of new batches, and not with time.
 #[derive(Clone, Copy, Debug, Default)]
 struct RetryBudget {
-    /// The number of new rumors at which the bucket is full again.
+    /// The number of new batches at which the bucket is full again.
     full_at: u64,
 }
 
 impl RetryBudget {
-    /// Whether `rumors` may be requested, if `arrived` new rumors have arrived since the start.
-    const fn covers(self, arrived: u64, rumors: u64) -> bool {
-        self.full_at.saturating_sub(arrived) + rumors * ARRIVALS_PER_REQUEST <= SAVED_MAX * ARRIVALS_PER_REQUEST
+    /// Whether `batches` may be requested, if `arrived` new ones have arrived since the start.
+    const fn covers(self, arrived: u64, batches: u64) -> bool {
+        self.full_at.saturating_sub(arrived) + batches * ARRIVALS_PER_REQUEST <= SAVED_MAX * ARRIVALS_PER_REQUEST
     }
 
-    fn take(&mut self, arrived: u64, rumors: u64) {
-        self.full_at = self.full_at.max(arrived) + rumors * ARRIVALS_PER_REQUEST;
+    fn take(&mut self, arrived: u64, batches: u64) {
+        self.full_at = self.full_at.max(arrived) + batches * ARRIVALS_PER_REQUEST;
     }
 }
 
-impl Holes {
+impl Rumors {
     /// Notes the missing rumors right before the new one with this sequence number, which `sender` has sent.
-    pub fn note_overtaken(
+    pub(crate) fn note_overtaken(
         &mut self,
         cx: &mut Context,
-        streams: Streams<'_>,
+        members: &Members,
         origin: OriginSlot,
         sender: Option<MemberSlot>,
         sequence: u64,
     ) {
-        let (window, bits) = (&streams.origins.get(origin).window, streams.origins.bits(origin));
-        let arrived = (0..sequence).rev().take(HOLE_LEN_MAX as usize + 1).find(|n| window.has(bits, *n));
-        if let Some(after) = arrived.filter(|after| after + 1 < sequence)
-            && let Some(witness) = sender
-        {
-            self.note_hole(cx, streams, Hole::new(origin, witness, after, sequence - 1));
+        let after = self.origins.get(origin).window.arrived_before(self.origins.bits(origin), sequence);
+        if let Some(witness) = sender.filter(|_| after + 1 < sequence) {
+            self.note_hole(cx, members, Hole::new(origin, witness, after, sequence - 1), Span::ZERO);
         }
     }
 
+    /// Answers a poll, and notes the lost rumors that it shows.
+    pub(crate) fn on_poll(&mut self, cx: &mut Context, members: &Members, sender: Sender, poll: &Poll<'_>) {
+        let Some(slot) = sender.slot else { return };
+        for (origin, last) in self.flow.on_poll(&mut self.origins, cx, members, sender, poll) {
+            self.note_lost_tail(cx, members, origin, slot, last);
+        }
+    }
+
+    /// Notes that the member at `slot` has sent all rumors of an origin up to the sequence number `last`.
+    fn note_lost_tail(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, slot: MemberSlot, last: u64) {
+        let record = self.origins.get(origin);
+        if record.links.parent() != Some(slot) || record.window.has(self.origins.bits(origin), last) {
+            return;
+        }
+        self.before_join.note_if_start_is_past(&mut self.origins, origin);
+        let is_new = |hole: &Hole| {
+            (hole.origin, hole.witness) != (origin, slot) || !(hole.after + 1..=hole.last).contains(&last)
+        };
+        if self.holes.list.iter().all(is_new) {
+            self.note_overtaken(cx, members, origin, Some(slot), last + 1);
+        }
+        self.origins.note_shown(origin, last, cx.now());
+        self.note_origin_change(cx, members, origin);
+    }
+
     /// Notes that a digest of `sender` shows new rumors, up to the sequence number `last`.
-    pub fn note_shown(
+    pub(super) fn note_shown(
         &mut self,
         cx: &mut Context,
-        streams: Streams<'_>,
+        members: &Members,
         origin: OriginSlot,
         sender: Option<MemberSlot>,
         last: u64,
     ) {
         let Some(witness) = sender else { return };
-        let record = streams.origins.get(origin);
-        let patience = if record.links.parent() == sender { 0 } else { PATIENCE };
-        self.note_hole(cx, streams, Hole { patience, ..Hole::new(origin, witness, record.window.highest(), last) });
+        let record = self.origins.get(origin);
+        let hole = Hole::new(origin, witness, record.window.highest(), last);
+        match (self.flow.streams.is_fast(cx, origin), record.links.parent() == sender) {
+            // The rumors are probably under way, and polls would show their loss. Only a slow parent is a reason to ask.
+            (true, true) if cx.now().since(record.last_arrival) < quiet_time(cx) || members.zones.is_far(witness) => {}
+            (true, false) => self.note_hole(cx, members, hole, cx.params.gossip_interval),
+            (_, true) => self.note_hole(cx, members, hole, Span::ZERO),
+            (false, false) => self.note_hole(cx, members, Hole { patience: PATIENCE, ..hole }, Span::ZERO),
+        }
     }
 
-    /// Notes a hole. Does nothing unless its rumors belong to a stream and the witness is near.
-    fn note_hole(&mut self, cx: &mut Context, streams: Streams<'_>, hole: Hole) {
-        let Hole { origin, witness, after, last, .. } = hole;
-        if !cx.params.rumor_digests || !can_ask(streams.members, witness) {
+    /// Notes a hole, to be requested after `delay` at the earliest. Does nothing unless its rumors belong to a stream and
+    /// the witness [can be asked](Self::can_ask).
+    fn note_hole(&mut self, cx: &mut Context, members: &Members, hole: Hole, delay: Span) {
+        let Hole { origin, witness, .. } = hole;
+        if !cx.params.rumor_digests || !self.can_ask(cx, members, origin, witness) || !self.is_pushed(cx, origin) {
             return;
         }
-        let is_small = last - after <= HOLE_LEN_MAX && self.budget.covers(streams.arrived, last - after);
-        if !is_small || !streams.is_pushed(cx, origin) {
-            return;
-        }
-        let round_trip = streams.round_trip(cx, origin, witness);
-        let is_parent = streams.origins.get(origin).links.parent() == Some(witness);
+        let round_trip = self.round_trip(cx, members, origin, witness);
+        let is_parent = self.origins.get(origin).links.parent() == Some(witness);
         // Datagrams of the parent can only overtake each other.
-        let due = cx.now() + if is_parent { round_trip / 8 } else { round_trip };
-        if self.list.try_push(Hole { requests: RumorRequests::first_at(due), ..hole }).is_ok() {
+        let due = cx.now() + delay.max(if is_parent { round_trip / 8 } else { round_trip });
+        if self.holes.list.try_push(Hole { requests: RumorRequests::first_at(due), ..hole }).is_ok() {
             cx.arm_earlier(Timer::StreamHoles, due);
         }
     }
 
+    /// Whether an origin publishes steadily, and its last rumor before the first gap has travelled along the tree.
+    fn is_pushed(&self, cx: &Context, origin: OriginSlot) -> bool {
+        let record = self.origins.get(origin);
+        let is_urgent = |index| self.store.get(index).class == Class::Urgent;
+        record.links.is_stream()
+            && (has_fixed_links(cx, Class::Normal, true)
+                || self.store.find(origin, record.window.complete()).is_some_and(is_urgent))
+    }
+
+    /// Returns the round-trip time to a member. Until that is measured, the time to the stream's parent stands in.
+    fn round_trip(&self, cx: &Context, members: &Members, origin: OriginSlot, slot: MemberSlot) -> Span {
+        let parent = self.origins.get(origin).links.parent().filter(|slot| self.can_ask(cx, members, origin, *slot));
+        let travel_time = members.table.travel_time(slot).or_else(|| members.table.travel_time(parent?));
+        travel_time.map_or(cx.params.gossip_interval / UNKNOWN_ROUND_TRIP_PART, |time| time * 2)
+    }
+
+    /// Returns the time to wait for a member's answer. It is tighter than for pings, since a needless request costs only
+    /// a second copy.
+    fn timeout(&self, cx: &Context, members: &Members, origin: OriginSlot, slot: MemberSlot) -> Span {
+        self.round_trip(cx, members, origin, slot).permille(1_125).max(quiet_time(cx))
+    }
+
     /// Requests the holes that are due.
-    pub fn on_timer(&mut self, cx: &mut Context, streams: Streams<'_>) {
+    pub(crate) fn on_holes_timer(&mut self, cx: &mut Context, members: &Members) {
         let mut at = 0;
-        while let Some(&hole) = self.list.get(at) {
-            match if hole.requests.due() <= cx.now() { self.request_hole(cx, streams, hole) } else { Some(hole) } {
-                Some(hole) => (self.list[at], at) = (hole, at + 1),
-                None => drop(self.list.remove(at)),
+        while let Some(&hole) = self.holes.list.get(at) {
+            match if hole.requests.due() <= cx.now() { self.request_hole(cx, members, hole) } else { Some(hole) } {
+                Some(hole) => {
+                    self.holes.list[at] = hole;
+                    at += 1;
+                }
+                None => drop(self.holes.list.remove(at)),
             }
         }
-        if let Some(due) = self.list.iter().map(|hole| hole.requests.due()).min() {
+        if let Some(due) = self.holes.list.iter().map(|hole| hole.requests.due()).min() {
             cx.arm(Timer::StreamHoles, due);
         }
     }
 
-    /// Requests the rumors of a hole that are still missing: in turn from its witness, and from the parent in the
+    /// Requests the first rumors of a hole that are still missing: in turn from its witness, and from the parent in the
     /// stream's tree. Returns the hole with the time of its next request, or `None` if it needs or gets no more.
-    fn request_hole(&mut self, cx: &mut Context, streams: Streams<'_>, hole: Hole) -> Option<Hole> {
+    fn request_hole(&mut self, cx: &mut Context, members: &Members, hole: Hole) -> Option<Hole> {
         let Hole { origin, witness, after, last, requests, .. } = hole;
-        let record = streams.origins.at(origin)?;
-        let groups: ArrayVec<(u64, u64), RUNS_MAX> =
-            record.window.missing_groups(streams.origins.bits(origin), after, last).collect();
-        let missing: u64 = groups.iter().map(|(_, which)| u64::from(which.count_ones())).sum();
-        let is_hopeless = !hole.may_request() || !can_ask(streams.members, witness);
-        if missing == 0 || is_hopeless {
+        let record = self.origins.at(origin)?;
+        let (batch_len, after) = (batch_len(cx, record), after.max(record.window.complete()));
+        let missing =
+            record.window.missing(self.origins.bits(origin), after, last.min(after + REQUESTED_BATCHES * batch_len));
+        let ranges: ArrayVec<(u64, u32), RANGES_MAX> = missing.take(RANGES_MAX).collect();
+        let batches: u64 = ranges.iter().map(|(_, count)| u64::from(*count).div_ceil(batch_len)).sum();
+        if batches == 0 || !hole.may_request() || !self.can_ask(cx, members, origin, witness) {
             return None;
         }
-        if let Some(later) = hole.postponed(cx.now(), record.last_arrival, streams.timeout(cx, origin, witness)) {
+        if let Some(later) = hole.postponed(cx.now(), record.last_arrival, self.timeout(cx, members, origin, witness)) {
             return Some(later);
         }
-        if !self.budget.covers(streams.arrived, missing) || !cx.has_budget() {
+        if !self.holes.budget.covers(self.arrived, batches) || !cx.has_budget() {
             return None;
         }
-        let parent = record.links.parent().filter(|slot| can_ask(streams.members, *slot));
+        let parent = record.links.parent().filter(|slot| self.can_ask(cx, members, origin, *slot));
         let slot = if requests.turn() % 2 == 1 { parent.unwrap_or(witness) } else { witness };
-        for (base, which) in groups {
-            cx.push(streams.members.table.outgoing(slot, Message::StreamWants { origin, base, which }));
+        for (base, count) in ranges {
+            cx.push(members.table.outgoing(slot, Message::StreamWants { origin, base, count }));
         }
-        self.budget.take(streams.arrived, missing);
+        self.holes.budget.take(self.arrived, batches);
         cx.counters.rumors_asked += 1;
-        Some(hole.requested(cx.now(), slot, streams.timeout(cx, origin, slot)))
+        Some(hole.requested(cx.now(), slot, self.timeout(cx, members, origin, slot)))
     }
-}
 
-/// Whether the slot holds another member that is up and not [far](crate::members::zones::Zones::is_far).
-fn can_ask(members: &Members, slot: MemberSlot) -> bool {
-    members.table.is_other_up(slot) && !members.zones.is_far(slot)
+    /// Whether the slot holds another member that is up and near. A [far](crate::members::zones::Zones::is_far) one counts if
+    /// it is the publisher of a fast stream, which would wait for a slower repair.
+    fn can_ask(&self, cx: &Context, members: &Members, origin: OriginSlot, slot: MemberSlot) -> bool {
+        let waits =
+            || members.table.get(slot).id == self.origins.get(origin).id && self.flow.streams.is_fast(cx, origin);
+        members.table.is_other_up(slot) && (!members.zones.is_far(slot) || waits())
+    }
 }
 
 #[cfg(test)]

@@ -3,8 +3,7 @@
 use core::num::NonZeroU64;
 
 use super::before_join::{ask_for_start, awaits_start};
-use super::holes::Streams;
-use super::{RUNS_MAX, waits_for};
+use super::{REQUESTED_BATCHES, batch_len, waits_for};
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::RumorStart;
 use crate::context::{Context, Message, Outgoing, Sender, Timer};
@@ -75,7 +74,7 @@ impl Rumors {
         if highest > record.window.highest() {
             comparison.note_hole(cx, members, self);
         }
-        self.note_confirmation(cx, origin, sender.slot, digest);
+        self.note_confirmation(cx, digest);
         self.origins.note_shown(origin, highest, cx.now());
         comparison.skip_rumors_before_join(cx, self);
         let record = self.origins.get_mut(origin);
@@ -136,7 +135,7 @@ impl Rumors {
         cause: Cause,
     ) -> Instant {
         let record = self.origins.get_mut(origin);
-        let up_to = record.window.complete() + RUNS_MAX as u64 * u64::from(u64::BITS);
+        let up_to = record.window.complete() + REQUESTED_BATCHES * batch_len(cx, record);
         record.requests.note_request(cx.now(), slot, up_to, cause, waits_for(cx, members, slot));
         record.requests.due()
     }
@@ -394,8 +393,7 @@ impl Comparison<'_> {
     /// Notes that the digest shows rumors beyond all that this node knows of. In a stream, they are a hole.
     fn note_hole(&self, cx: &mut Context, members: &Members, rumors: &mut Rumors) {
         rumors.before_join.note_if_start_is_past(&mut rumors.origins, self.origin);
-        let streams = Streams { members, origins: &rumors.origins, store: &rumors.store, arrived: rumors.arrived };
-        rumors.holes.note_shown(cx, streams, self.origin, self.sender.slot, highest_of(self.digest));
+        rumors.note_shown(cx, members, self.origin, self.sender.slot, highest_of(self.digest));
     }
 
     /// Skips the rumors that may be older than this node's join, as far as the sender cannot supply them.

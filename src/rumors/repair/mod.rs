@@ -22,13 +22,12 @@ mod room;
 mod supply;
 pub(super) mod walk;
 
-use self::holes::Streams;
 use super::Rumors;
 use super::messages::rumor_start::{RawRumorStart, StartRequest};
 use crate::bounded::MemberSlot;
 use crate::context::{Context, Sender};
 use crate::members::Members;
-use crate::rumors::origins::Waits;
+use crate::rumors::origins::{Origin, Waits};
 use crate::types::Span;
 use crate::wire::Writer;
 
@@ -52,14 +51,10 @@ impl Rumors {
     ) {
         self.before_join.on_answer(cx, members, &mut self.origins, sender, answer);
     }
-
-    pub(crate) fn on_holes_timer(&mut self, cx: &mut Context, members: &Members) {
-        self.holes.on_timer(cx, Streams { members, origins: &self.origins, store: &self.store, arrived: self.arrived });
-    }
 }
 
-/// The maximum number of records for one origin in a request. Each is a bitmap of 64 successive sequence numbers.
-const RUNS_MAX: usize = 4;
+/// A request asks for about this many batches of an origin at most.
+const REQUESTED_BATCHES: u64 = 256;
 /// The longest wait before the next request for an origin's missing rumors, in gossip intervals.
 const LONGEST_WAIT_INTERVALS: u32 = 64;
 
@@ -81,4 +76,9 @@ fn waits_for(cx: &Context, members: &Members, slot: Option<MemberSlot>) -> Waits
         members.table.contact(slot).rtt.timeout(Span::ZERO, prior, cx.params.ack_ceiling)
     });
     Waits { first, repeats: 0, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
+}
+
+/// Returns how many rumors count as one batch in requests for an origin's rumors. A request stays within the window.
+fn batch_len(cx: &Context, record: &Origin) -> u64 {
+    u64::from(record.batch_len).min(u64::from(cx.params.limits.rumor_window) / REQUESTED_BATCHES).max(1)
 }

@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::events::Capacity;
 use crate::members::Members;
 use crate::rumors::origins::{Instance, Origin, SequenceWindow, Standing, is_own};
+use crate::rumors::store::evict::Need;
 use crate::rumors::{RUMORS_PER_STEP, Rumors};
 use crate::types::NodeId;
 
@@ -97,16 +98,19 @@ fn find_idle(cx: &mut Context, members: &Members, rumors: &mut Rumors) -> Option
     stale.filter(|slot| is_idle(cx, rumors, *slot))
 }
 
-/// Evicts the oldest rumor, unless the program has yet to read it or others still need it. Returns the slot of its origin.
+/// Evicts or renews the oldest batch, unless the program has yet to read it or others still need it. Returns the slot of its origin.
 fn evict_oldest(cx: &mut Context, members: &Members, rumors: &mut Rumors) -> Option<OriginSlot> {
     let (index, &oldest) = rumors.store.oldest()?;
     let is_new = cx.now().since(oldest.arrived_at) < members.settle_time();
-    let is_unread = oldest.held || cx.events.has_waiting() || is_new && cx.events.has_new();
-    let is_unsent = is_new && rumors.awaits_sending(cx, members, index);
-    if is_unread || is_unsent {
+    let is_unread = oldest.unread > 0 && !cx.deliveries.is_empty();
+    let is_pushed = rumors.flow.links.ids().any(|id| rumors.flow.links.get(id).next() == Some(index));
+    if is_unread || is_new && (is_pushed || rumors.awaits_gossip(cx, members, index)) {
         return None;
     }
-    rumors.evict_rumor(cx, members);
+    match rumors.need_of(cx, &oldest, None) {
+        Need::MustStay => rumors.store.renew_oldest(),
+        Need::ShouldStay | Need::None => rumors.evict_oldest(cx),
+    }
     Some(oldest.origin)
 }
 

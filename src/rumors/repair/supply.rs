@@ -2,20 +2,23 @@
 
 use core::mem::discriminant;
 
-use super::RUNS_MAX;
+use super::{REQUESTED_BATCHES, batch_len};
 use crate::bounded::OriginSlot;
 use crate::context::{Context, Message, Outgoing, Sender};
 use crate::members::Members;
 use crate::rumors::Rumors;
+use crate::rumors::flow::links::{LinkId, Want};
 use crate::rumors::messages::rumor_ends::{Ends, RawEndsRequest};
 use crate::rumors::messages::rumor_start::RawRumorStartRequest;
 use crate::rumors::origins::is_own;
-use crate::types::{DropReason, Instant};
-use crate::wire::{Kind, RawDigest, RawRumor, RawRumorIds, RumorIds, SECTION_HEADER, Writer};
+use crate::rumors::store::Stored;
+use crate::types::DropReason;
+use crate::wire::{Kind, RawDigest, RawRumorIds, RumorIds, SECTION_HEADER, Writer};
 
-/// A datagram with requested rumors also takes the answer to the next request only if this many bytes are still free.
-const SUPPLY_ROOM: usize = 128;
-const _: () = assert!(SUPPLY_ROOM > SECTION_HEADER + size_of::<RawRumor>(), "a short rumor fits");
+/// The most ranges of one origin's rumors in a request.
+const RANGES_MAX: usize = 32;
+/// The most batches that one datagram of an answer passes over, because they have expired or are under way.
+const SKIPPED_MAX: usize = 512;
 
 impl Rumors {
     /// Writes a request for the missing rumors of an origin. Adds the next requests in the outbox as long as they are
@@ -24,7 +27,7 @@ impl Rumors {
         let mut next = outgoing.message;
         while let Message::RumorWants { origin } = next {
             self.write_wants_of(cx, origin, writer);
-            let fits = writer.room(Kind::RumorWants) >= RUNS_MAX * size_of::<RawRumorIds>();
+            let fits = writer.room(Kind::RumorWants) >= 4 * size_of::<RawRumorIds>();
             let Some(other) = next_to_same_receiver(cx, outgoing) else { return };
             if !fits || !matches!(other, Message::RumorWants { .. }) {
                 return;
@@ -34,28 +37,48 @@ impl Rumors {
         }
     }
 
-    /// Writes a request for the first missing rumors of one origin. The request has at most [`RUNS_MAX`] groups of 64
-    /// successive sequence numbers.
+    /// Writes a request for the first missing rumors of one origin.
     ///
-    /// With each refusal, all groups but the first move on through the gap. Otherwise full stores would evict the later
-    /// rumors while this node waits to give up the first ones.
+    /// With each refusal, all but the first quarter of the request moves on through the gap. Otherwise full stores would evict
+    /// the later rumors while this node waits to give up the first ones.
     fn write_wants_of(&mut self, cx: &mut Context, origin: OriginSlot, writer: &mut Writer<'_>) {
+        let (grafts, wanted_to) = self.scope_of_request(cx, origin, self.flow.streams.is_fast(cx, origin));
         let Some(record) = self.origins.at(origin) else { return };
-        let after = record.window.complete();
-        let (second, stride) = (after + 64, (RUNS_MAX as u64 - 1) * 64);
+        let (after, quarter) = (record.window.complete(), REQUESTED_BATCHES / 4 * batch_len(cx, record));
+        let (second, stride) = (after + quarter, 3 * quarter);
         // A rumor from beyond the window would make this node give up the first ones.
-        let in_window = u64::from(cx.params.limits.rumor_window).saturating_sub(64) / stride;
+        let in_window = u64::from(cx.params.limits.rumor_window).saturating_sub(quarter) / stride;
         let strides = record.window.highest().saturating_sub(second).div_ceil(stride).min(in_window).max(1);
         let later = second + u64::from(record.requests.refusals()) % strides * stride;
-        let groups = |after, last| record.window.missing_groups(self.origins.bits(origin), after, last);
-        for (base, which) in groups(after, second).chain(groups(later, later + stride)) {
-            let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
+        let missing = |after, last: u64| record.window.missing(self.origins.bits(origin), after, last.min(wanted_to));
+        let [first, rest] = if later == second {
+            [(after, later + stride), (0, 0)]
+        } else {
+            [(after, second), (later, later + stride)]
+        };
+        for (base, count) in missing(first.0, first.1).chain(missing(rest.0, rest.1)).take(RANGES_MAX) {
+            let ids = RumorIds { origin: record.id, boot: record.boot, base, count, grafts };
             cx.put(writer, Kind::RumorWants, &RawRumorIds::new(&ids));
         }
     }
 
+    /// Returns whether a request for an origin's rumors grafts its link, and the last rumor that it may name.
+    ///
+    /// A node does not request what its parent is still going to send, if it is left behind or `trusts_parent`.
+    fn scope_of_request(&mut self, cx: &Context, origin: OriginSlot, trusts_parent: bool) -> (bool, u64) {
+        let grafts = self.flow.streams.get_mut(origin).is_none_or(|stream| stream.take_graft(cx));
+        match self.origins.at(origin) {
+            Some(record)
+                if (trusts_parent || !grafts) && cx.now().since(record.last_arrival) < cx.params.gossip_interval =>
+            {
+                (grafts, record.window.arrived_before(self.origins.bits(origin), record.window.highest() + 1))
+            }
+            Some(_) | None => (grafts, u64::MAX),
+        }
+    }
+
     /// Queues answers to requests for rumors. If their origin publishes steadily, this node also pushes its later
-    /// rumors to the requester (a Plumtree graft).
+    /// rumors to a requester that asks for that (a Plumtree graft).
     pub(crate) fn on_rumor_wants(
         &mut self,
         cx: &mut Context,
@@ -78,91 +101,105 @@ impl Rumors {
                 }
                 continue;
             };
-            // A request of the origin itself is a poll.
-            if let Some(slot) = sender.slot
-                && sender.id != ids.origin
-            {
+            let Some(slot) = sender.slot else { continue };
+            if ids.grafts && sender.id != ids.origin {
                 self.origins.get_mut(origin).links.graft(slot);
-                self.speedup.requested +=
-                    u64::from(if members.zones.is_far(slot) { 0 } else { ids.which.count_ones() });
             }
-            let message = Message::RumorSupply { origin, base: ids.base, which: ids.which };
-            let queued = cx.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
-            cx.counters.budget_held += u64::from(!queued);
+            let link = self.flow.links.link_for(cx, members, slot, self.origins.get(origin).id);
+            let is_queued =
+                link.is_some_and(|link| self.flow.links.add_want(cx.now(), link, origin, ids.base + 1, ids.last()));
+            cx.counters.budget_held += u64::from(!is_queued);
         }
     }
 
-    /// Writes the requested rumors as far as they fit, and queues a message for the rest. If all fit, adds the rumors
-    /// of the next requests in the outbox as long as they are from the same member.
-    pub(crate) fn write_supply(&mut self, cx: &mut Context, outgoing: &Outgoing, writer: &mut Writer<'_>) {
-        let mut next = outgoing.message;
-        while let Message::RumorSupply { origin, base, which } = next {
-            let left = self.write_supply_of(cx, origin, base, which, writer);
-            if left != 0 {
-                let message = Message::RumorSupply { origin, base, which: left };
-                let queued = cx.push_answer(Outgoing { message, ..*outgoing });
-                cx.counters.budget_held += u64::from(!queued);
-                return;
-            }
-            let Some(other) = next_to_same_receiver(cx, outgoing) else { return };
-            if !matches!(other, Message::RumorSupply { .. }) || writer.remaining() < SUPPLY_ROOM {
-                return;
-            }
-            next = other;
-            cx.outbox.pop();
-        }
-    }
-
-    /// Writes the requested rumors of one origin, as many as fit. If some of them are not retained, or are older than
-    /// the retention time, adds a digest that shows which ones this node can supply. Returns a bitmap of the rumors
-    /// that still have to be handled.
-    fn write_supply_of(
+    /// Writes the rumors that the peer of a link has requested, as many as fit. Returns the number of batches.
+    pub(crate) fn write_supply(
         &mut self,
         cx: &mut Context,
-        origin: OriginSlot,
-        base: u64,
-        which: u64,
+        members: &Members,
+        id: LinkId,
         writer: &mut Writer<'_>,
-    ) -> u64 {
-        let now = cx.now();
-        let Some(record) = self.origins.at(origin) else { return 0 };
-        let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
-        let (mut left, mut lacking) = (which, 0);
-        for sequence in ids.sequences() {
-            let bit = 1_u64 << (sequence - base - 1);
-            let found = self.store.find(origin, sequence);
-            if let Some(index) = found.filter(|index| self.store.get(*index).age(now) <= cx.params.rumor_retention) {
-                let size = size_of::<RawRumor>() + usize::from(self.store.get(index).len());
-                if self.wire_rumor(now, index, false).write(writer) {
-                    cx.counters.sent_one(Kind::Rumors);
-                    cx.counters.rumors_supplied += 1;
-                } else if !writer.note_left_out(SECTION_HEADER + size) {
-                    return left;
+    ) -> u32 {
+        let mut written = 0;
+        while let Some(mut want) = self.flow.links.open_want(id).copied() {
+            let is_known = self.origins.at(want.origin).is_some();
+            if is_known {
+                written += self.write_wanted(cx, members, id, &mut want, writer);
+            }
+            if let Some(open) = self.flow.links.open_want(id) {
+                *open = want;
+            }
+            if is_known && (want.next <= want.last || want.is_lacking && !self.write_refusal(cx, want.origin, writer)) {
+                break;
+            }
+            self.flow.links.finish_want(cx.now(), id);
+        }
+        cx.counters.sent_many(Kind::Rumors, written.into());
+        written
+    }
+
+    /// Writes the rumors of one request, as many as fit, and moves the request on. Leaves out those that wait on the link
+    /// anyway. Returns the number of batches.
+    fn write_wanted(
+        &self,
+        cx: &mut Context,
+        members: &Members,
+        id: LinkId,
+        want: &mut Want,
+        writer: &mut Writer<'_>,
+    ) -> u32 {
+        let (now, mut written) = (cx.now(), 0);
+        for (nth, index) in self.store.from(want.origin, want.next).enumerate() {
+            let stored = self.store.get(index);
+            if want.next > want.last || stored.first > want.last {
+                break;
+            }
+            if nth == SKIPPED_MAX {
+                return written;
+            }
+            let has_expired = stored.age(now) > cx.params.rumor_retention;
+            want.is_lacking |= stored.first > want.next || has_expired;
+            let batch =
+                self.wire_batch(now, index, false).part(want.next.max(stored.first), want.last.min(stored.last()));
+            let is_withheld = stored.hops == 0 && !self.flow.own.is_released(stored.first);
+            if !has_expired && !is_withheld && !self.is_queued_on(cx, members, id, index) {
+                if batch.write(writer) {
+                    written += 1;
+                    cx.counters.rumors_supplied += u64::from(batch.contents.count);
+                } else if !writer.note_left_out(SECTION_HEADER + batch.wire_len()) {
+                    return written;
                 }
-            } else {
-                lacking |= bit;
             }
-            left &= !bit;
+            want.next = batch.last() + 1;
         }
-        debug_assert_eq!(left, 0, "each rumor was written, is not available or is too long");
-        if lacking != 0 {
-            // Write the digest after the rumors. In front of them, it might leave no room for the longest rumor.
-            let digest = self.digest_of_first(cx, origin);
-            if !writer.push(Kind::RumorDigests, &RawDigest::new(&digest)) {
-                return lacking;
-            }
-            cx.counters.sent_one(Kind::RumorDigests);
-        }
-        0
+        want.is_lacking |= want.next <= want.last;
+        want.next = want.last + 1;
+        written
+    }
+
+    /// Writes a digest that shows which rumors of an origin this node can supply, because it lacks requested ones. It follows
+    /// the rumors: in front of them, it might leave no room for the longest one. Returns whether it fits.
+    fn write_refusal(&mut self, cx: &mut Context, origin: OriginSlot, writer: &mut Writer<'_>) -> bool {
+        let fits = writer.push(Kind::RumorDigests, &RawDigest::new(&self.digest_of_first(cx, origin)));
+        cx.counters.sent_many(Kind::RumorDigests, fits.into());
+        fits
     }
 
     /// Writes a message that names rumors in a section of this kind: a request for a hole, or feedback about duplicates.
     /// Adds the next such messages in the outbox as long as they are for the same receiver and there is room.
-    pub(crate) fn write_rumor_ids(&self, cx: &mut Context, kind: Kind, outgoing: &Outgoing, writer: &mut Writer<'_>) {
+    pub(crate) fn write_rumor_ids(
+        &mut self,
+        cx: &mut Context,
+        kind: Kind,
+        outgoing: &Outgoing,
+        writer: &mut Writer<'_>,
+    ) {
         let mut next = outgoing.message;
-        while let Message::RumorFeedback { origin, base, which } | Message::StreamWants { origin, base, which } = next {
-            if let Some(record) = self.origins.at(origin) {
-                let ids = RumorIds { origin: record.id, boot: record.boot, base, which };
+        while let Message::RumorFeedback { origin, base, count } | Message::StreamWants { origin, base, count } = next {
+            let (grafts, wanted_to) =
+                if kind == Kind::RumorWants { self.scope_of_request(cx, origin, false) } else { (false, u64::MAX) };
+            if let Some(record) = self.origins.at(origin).filter(|_| base < wanted_to) {
+                let ids = RumorIds { origin: record.id, boot: record.boot, base, count, grafts };
                 cx.put(writer, kind, &RawRumorIds::new(&ids));
             }
             let fits = writer.room(kind) >= size_of::<RawRumorIds>();
@@ -189,26 +226,14 @@ impl Rumors {
         let sequence = if self.origins.get(own).last_published < at {
             self.origins.get(own).window.complete()
         } else {
-            self.last_stored_before(own, at).max(self.history.published_before(at))
+            self.store
+                .last_early(own, |batch| batch.published_at < at)
+                .map_or(0, Stored::last)
+                .max(self.history.published_before(at))
         };
         if let Err(reason) = cx.answer(sender, request.answer(sequence).into()) {
             cx.counters.count_drop(reason);
         }
-    }
-
-    /// Returns the sequence number of the last rumor of an origin in the store that was published before the time `at`,
-    /// or 0. The search may end at an earlier rumor if some in between are lost.
-    fn last_stored_before(&self, origin: OriginSlot, at: Instant) -> u64 {
-        let (mut low, mut high, mut found) = (1, self.origins.get(origin).window.complete(), 0);
-        while low <= high {
-            let middle = low + (high - low) / 2;
-            match self.store.find(origin, middle).map(|index| self.store.get(index).published_at < at) {
-                Some(true) => (found, low) = (middle, middle + 1),
-                Some(false) => high = middle - 1,
-                None => low = middle + 1,
-            }
-        }
-        found
     }
 }
 

@@ -1,400 +1,247 @@
-//! Forwards urgent rumors at once, within the budgets. This node's own rumors of all classes are also sent to other
-//! zones at once.
+//! Forwards batches at once along fixed links, as far as their congestion windows and the budgets permit. This node's own
+//! rumors also go to the other zones in this way.
 
-use core::ops::ControlFlow;
-
-use arrayvec::ArrayVec;
-
-use super::has_fixed_links;
-use crate::bounded::MemberSlot;
-use crate::config::DEGREE_MAX;
+use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Timer};
 use crate::members::Members;
+use crate::members::messages::padding;
 use crate::rumors::Rumors;
-use crate::rumors::origins::{Origin, is_own};
-use crate::types::{BootId, Class, Instant, NodeId, Part, RumorId};
-use crate::wire::{Kind, RawRumor, Rumor, SECTION_HEADER, Writer};
+use crate::rumors::flow::congestion::TRAIN_MAX;
+use crate::rumors::flow::links::{LinkId, Peer};
+use crate::types::Class;
+use crate::wire::{Kind, SECTION_HEADER, Writer};
 
 /// While a rate limit blocks eager push, the node retries this many times in a gossip interval.
 const PUSHES_IN_AN_INTERVAL: u32 = 64;
+/// The datagrams of a link are padded while the score of their unevenness is above half of this.
+const UNEVENNESS_MAX: u8 = 12;
 
-/// The maximum number of rumors that wait in the push queue for the next gossip round. Reaching it pushes them earlier.
-const COLLECTED_MAX: usize = 256;
-
-/// A peer to which rumors are pushed. The fields decide which rumors it gets.
-struct PushPeer {
-    slot: MemberSlot,
-    id: NodeId,
-    /// Whether the peer is in another zone. Such a peer gets only the rumors that this node itself has published.
-    is_far: bool,
-    /// Whether the peer is one of the usual peers for eager push. Origins that publish steadily use their Plumtree
-    /// links instead.
-    is_eager: bool,
-    /// The origins whose rumors the receiving event loop of the peer handles. `None` if it gets the rumors of all
-    /// origins.
-    part: Option<Part>,
-    /// Whether the peer is known to need every rumor of the batch.
-    needs_all: bool,
-}
-
-/// Whether a rumor in the push queue reaches the near members in gossip rounds instead. That includes a bulk rumor which
-/// the queue has not [admitted](super::push_queue::PushQueue::admits) for them.
-fn is_only_for_other_zones(cx: &Context, class: Class, is_stream: bool, is_gossiped: impl FnOnce() -> bool) -> bool {
-    !has_fixed_links(cx, class, is_stream) || class == Class::Bulk && is_gossiped()
+/// What the first of the active links does next.
+enum Turn {
+    Sends,
+    /// It waits for a budget.
+    IsDelayed,
+    /// It has nothing to send, or waits for an ack.
+    Rests,
 }
 
 impl Rumors {
-    /// Delays the rest of the current batch, because a rate limit is reached. Rumors that arrive meanwhile form the
-    /// next batch, so they share datagrams.
-    fn delay_batch(&mut self, cx: &mut Context) {
-        let now = cx.now();
+    /// Queues the batch at `index`, which has come from `sender`, on the links that need it.
+    pub(super) fn push(
+        &mut self,
+        cx: &mut Context,
+        members: &Members,
+        index: u32,
+        sender: Option<MemberSlot>,
+        is_only_far: bool,
+    ) {
+        let (origin, class) = (self.store.get(index).origin, self.store.get(index).class);
+        let targets = self.origins.targets(cx, members, origin, sender, is_only_far);
+        for &slot in &targets {
+            match self.flow.links.link_for(cx, members, slot, self.origins.get(origin).id) {
+                Some(link) => self.flow.links.queue(link, index, class, is_only_far),
+                // The member learns of the rumors from a digest, and requests them.
+                None => cx.counters.rumors_held_back += 1,
+            }
+        }
+        let record = self.origins.get_mut(origin);
+        if class == Class::Urgent && record.links.is_stream() && !targets.is_empty() {
+            self.tails.note_push(cx, origin, record);
+        }
+    }
+
+    /// Whether the peer of a link needs the batch at `index`, which is in a lane. A prune also saves it the backlog.
+    fn needs(&self, cx: &Context, members: &Members, id: LinkId, index: u32) -> bool {
+        let (peer, batch) = (self.flow.links.get(id).peer, self.store.get(index));
+        let origin = self.origins.get(batch.origin);
+        if self.flow.links.peer_for(members, peer.slot, origin.id) != peer {
+            return false;
+        }
+        if members.zones.is_far(peer.slot) {
+            return batch.hops == 0;
+        }
+        let is_target = if origin.links.is_stream() {
+            origin.links.is_eager(peer.slot)
+        } else {
+            cx.eager.slots.contains(&peer.slot)
+        };
+        let has_it = batch.is_from(peer.slot) || members.table.get(peer.slot).id == origin.id;
+        is_target && !has_it && !self.flow.links.is_only_far(index)
+    }
+
+    /// Whether the batch at `index` waits on a link.
+    pub(crate) fn is_queued_on(&self, cx: &Context, members: &Members, id: LinkId, index: u32) -> bool {
+        self.flow.links.is_ahead(id, index) && self.flow.links.is_up(members, id) && self.needs(cx, members, id, index)
+    }
+
+    /// Returns the index of the next batch that a link needs, and moves the link past the others.
+    fn next_needed(&mut self, cx: &Context, members: &Members, id: LinkId) -> Option<u32> {
+        while let Some(index) = self.flow.links.get(id).next() {
+            if self.needs(cx, members, id, index) {
+                return Some(index);
+            }
+            self.flow.links.pass(id, index);
+        }
+        None
+    }
+
+    /// Whether [`Self::next_push`] may have anything to do.
+    pub(crate) fn may_push(&self) -> bool {
+        self.flow.own.is_due || !self.flow.links.active.is_empty()
+    }
+
+    /// Returns the peer that gets the next datagram, and charges that to the budget for rumors. Returns `None` if all links
+    /// wait, or if the outbox has its turn.
+    pub(crate) fn next_push(&mut self, cx: &mut Context, members: &Members) -> Option<Peer> {
+        if self.flow.own.is_due {
+            self.release_own(cx, members);
+        }
+        let spender = self.flow.links.active.nth(0).filter(|_| self.flow.links.train > 0);
+        for _ in 0..self.flow.links.active.len() {
+            let id = self.flow.links.active.nth(0)?;
+            match self.turn_of(cx, members, id) {
+                Turn::Sends => return Some(self.flow.links.get(id).peer),
+                Turn::IsDelayed => self.end_turn(true),
+                Turn::Rests => self.end_turn(false),
+            }
+        }
+        // The link that has used up a budget must not be the first to get the next part of it.
+        if spender.is_some() && spender == self.flow.links.active.nth(0) {
+            self.end_turn(true);
+        }
+        None
+    }
+
+    fn end_turn(&mut self, comes_again: bool) {
+        self.flow.links.train = 0;
+        if let Some(id) = self.flow.links.active.pop().filter(|_| comes_again) {
+            self.flow.links.active.push(id);
+        }
+    }
+
+    fn turn_of(&mut self, cx: &mut Context, members: &Members, id: LinkId) -> Turn {
+        if !self.flow.links.is_up(members, id) {
+            self.flow.links.drop_backlog(id);
+            return Turn::Rests;
+        }
+        let slot = self.flow.links.get(id).peer.slot;
+        if members.zones.is_far(slot) && !members.zones.has_budget(cx.now(), slot) && self.flow.links.get(id).is_busy()
+        {
+            // This node's share of the link to the other zone is used up. That zone requests the rumors later.
+            cx.counters.rumors_held_back += 1;
+            self.flow.links.drop_backlog(id);
+        }
+        let wanted = self.flow.links.open_want(id).map(|want| want.origin);
+        let origin = wanted.or_else(|| self.next_needed(cx, members, id).map(|index| self.store.get(index).origin));
+        let link = self.flow.links.get(id);
+        let turn = match origin {
+            Some(origin) if link.congestion.is_open() => self.charge(cx, origin),
+            Some(_) => {
+                self.flow.watch(cx, id);
+                Turn::Rests
+            }
+            None => Turn::Rests,
+        };
+        if !matches!(turn, Turn::Sends) && self.flow.links.get(id).wants_poll {
+            self.flow.queue_poll(cx, members, id);
+        }
+        turn
+    }
+
+    /// Takes a datagram with the rumors of an origin from the budget for rumors, unless it is free.
+    ///
+    /// The default budgets of a LAN do not apply to a stream, since its links have congestion control. Budgets that the user
+    /// has chosen do. So do those of a node with fast suspicion, whose pings must not queue behind a stream.
+    fn charge(&mut self, cx: &mut Context, origin: OriginSlot) -> Turn {
+        let is_stream = self.origins.at(origin).is_some_and(|record| record.links.is_stream());
+        self.budgets.is_free = is_stream && cx.params.has_default_budgets && cx.params.fast.is_none();
+        let (now, most) = (cx.now(), cx.params.max_datagram as u32);
+        if self.budgets.is_free
+            || cx.has_budget() && self.budgets.bytes.covers(now, most) && self.budgets.datagrams.spend(now, 1)
+        {
+            return Turn::Sends;
+        }
         if !cx.is_armed(Timer::RumorPush) {
             cx.counters.rumors_held_back += 1;
             cx.arm(Timer::RumorPush, now + cx.params.gossip_interval / PUSHES_IN_AN_INTERVAL);
         }
+        Turn::IsDelayed
     }
 
-    /// Makes a batch of the next rumors in the push queue, and selects its peers: the default peers for eager push, the
-    /// Plumtree links of the origins, and the members of other zones in `bridges`. [`Rumors::needs`] decides who gets
-    /// which rumor.
-    pub(crate) fn begin_batch(&mut self, cx: &mut Context, members: &Members, bridges: &[MemberSlot]) {
-        let eager_peers = members.eager_peers(cx);
-        let version = members.graph.version();
-        let (table, origins, store) = (&members.table, &mut self.origins, &self.store);
-        let is_up = |slot: MemberSlot| table.at(slot).is_some_and(|member| member.state.is_up());
-        // The Plumtree links of most origins lead only to the usual peers, which get the batch in any case.
-        let mut has_other_peers = false;
-        for index in self.push_queue.waiting() {
-            let entry = store.get(*index);
-            let record = origins.get_mut(entry.origin);
-            if record.links.is_stream() {
-                if entry.class == Class::Urgent {
-                    self.tails.note_push(cx, entry.origin, record);
-                }
-                let links = &mut record.links;
-                if !links.is_up_to_date(version) {
-                    links.update(version, &eager_peers, is_up);
-                }
-                has_other_peers |= links.has_other_peers();
-            }
-        }
-        self.push_queue.begin_batch(&eager_peers, bridges);
-        if has_other_peers {
-            self.push_queue.add_peers(|index| {
-                let links = &origins.get(store.get(index).origin).links;
-                (links.is_stream() && links.has_other_peers()).then(|| links.eager_peers()).into_iter().flatten()
-            });
-        }
-        self.find_peers_that_need_all(cx, members, &eager_peers);
-        let loops = &self.peer_loops;
-        self.push_queue.address_loops(|slot| table.at(slot).map_or(1, |member| loops.get(member.boot)));
-    }
-
-    /// Marks the peers for eager push that need every rumor of the batch that has just begun. This takes one pass over
-    /// the batch, and saves one for each of these peers.
-    fn find_peers_that_need_all(&mut self, cx: &Context, members: &Members, eager_peers: &[MemberSlot]) {
-        let Some((_, batch @ [_, _, ..])) = self.push_queue.next() else { return };
-        let mut peers: ArrayVec<(MemberSlot, NodeId), DEGREE_MAX> =
-            eager_peers.iter().map(|slot| (*slot, members.table.get(*slot).id)).collect();
-        for index in batch {
-            let entry = self.store.get(*index);
-            let Origin { id, links, .. } = self.origins.get(entry.origin);
-            let has_default_peers = !links.is_stream() || links.are_all_default_and_eager();
-            let is_gossiped = || self.gossip_queue.status(*index).is_some();
-            if !has_default_peers || is_only_for_other_zones(cx, entry.class, links.is_stream(), is_gossiped) {
-                return;
-            }
-            // The sender and the origin of a rumor have it already.
-            while let Some(at) = peers.iter().position(|(slot, peer)| entry.is_from(*slot) || peer == id) {
-                peers.swap_remove(at);
-            }
-        }
-        for (slot, _) in peers {
-            self.push_queue.note_needs_all(slot);
+    /// Writes the next rumors of the link that [`Self::next_push`] has chosen: requested ones, or else new ones.
+    pub(crate) fn write_push(&mut self, cx: &mut Context, members: &Members, writer: &mut Writer<'_>) {
+        let Some(id) = self.flow.links.active.nth(0) else { return };
+        let batches = if self.is_supply_first(cx, members, id) {
+            self.write_supply(cx, members, id, writer)
+        } else {
+            self.write_new(cx, members, id, writer)
+        };
+        self.pad_if_uneven(cx, id, writer);
+        if !writer.is_empty() {
+            self.flow.links.get_mut(id).congestion.note_sent(writer.finished_len(), batches);
         }
     }
 
-    /// Returns the [`PushPeer`] for the member at `slot`.
-    fn push_peer(&self, cx: &Context, members: &Members, slot: MemberSlot) -> PushPeer {
-        let (member, is_far) = (members.table.get(slot), members.zones.is_far(slot));
-        let part = self.push_queue.event_loop().map(|event_loop| {
-            let loops = self.peer_loops.get(member.boot).max(event_loop + 1);
-            Part::new(member.id, event_loop, loops)
-        });
-        let needs_all = self.push_queue.peer_needs_all() && !is_far;
-        PushPeer { slot, id: member.id, is_far, is_eager: needs_all || cx.eager.slots.contains(&slot), part, needs_all }
+    /// Whether a link has requested rumors to send, and these are no bulk that others would wait for.
+    fn is_supply_first(&mut self, cx: &Context, members: &Members, id: LinkId) -> bool {
+        let Some(&mut want) = self.flow.links.open_want(id) else { return false };
+        let new = self.next_needed(cx, members, id);
+        let wanted = self.store.from(want.origin, want.next).next();
+        let is_bulk = |index| self.store.get(index).class == Class::Bulk;
+        !wanted.is_some_and(is_bulk) || new.is_none_or(is_bulk)
     }
 
-    /// Returns which event loop of the current peer gets the next datagram of the batch.
-    pub(crate) fn receiving_loop(&self) -> u8 {
-        self.push_queue.event_loop().unwrap_or(0)
-    }
-
-    /// Whether eager push has nothing to send now: its queue is empty, or may wait for the next gossip round.
-    pub(crate) fn collects(&self) -> bool {
-        let queue = &self.push_queue;
-        queue.is_empty() || !self.push_now && !queue.has_batch() && queue.waiting().len() < COLLECTED_MAX
-    }
-
-    /// Forwards the rumors that were collected for the next gossip round.
-    pub(crate) fn push_collected(&mut self) {
-        self.push_now |= !self.push_queue.is_empty();
-    }
-
-    /// Whether any rumor that waits for the next batch is this node's own.
-    pub(crate) fn has_new_own_rumor(&self, cx: &Context) -> bool {
-        self.push_queue.waiting().iter().any(|index| {
-            let origin = self.origins.get(self.store.get(*index).origin);
-            is_own(cx, origin.id, origin.boot)
-        })
-    }
-
-    /// Whether the rumor at `index` has to be pushed to `peer`.
-    fn needs(&self, cx: &Context, index: u32, peer: &PushPeer) -> bool {
-        if peer.needs_all {
-            return true;
-        }
-        let origin = self.origins.get(self.store.get(index).origin);
-        if peer.part.is_some_and(|part| !part.has(origin.id)) {
-            return false;
-        }
-        if peer.is_far {
-            // Each origin sends its rumors to other zones itself, so this peer gets only this node's own rumors.
-            return is_own(cx, origin.id, origin.boot);
-        }
-        self.is_for_near_peer(cx, index, peer.slot, peer.id, || peer.is_eager)
-    }
-
-    /// Whether the rumor at `index` is pushed to a member that is not [far](crate::members::zones::Zones::is_far). `is_eager` returns
-    /// whether the member is a default peer for eager push.
-    fn is_for_near_peer(
-        &self,
-        cx: &Context,
-        index: u32,
-        slot: MemberSlot,
-        id: NodeId,
-        is_eager: impl FnOnce() -> bool,
-    ) -> bool {
-        let entry = self.store.get(index);
-        let origin = self.origins.get(entry.origin);
-        let links = &origin.links;
-        if is_only_for_other_zones(cx, entry.class, links.is_stream(), || self.gossip_queue.status(index).is_some()) {
-            return false;
-        }
-        let is_target = if links.is_stream() { links.is_eager(slot) } else { is_eager() };
-        is_target && !entry.is_from(slot) && id != origin.id
-    }
-
-    /// Advances the batch to the first rumor that `peer` needs. Skips the whole batch if the peer is not up.
-    fn skip_unneeded(&mut self, cx: &mut Context, members: &Members, peer: MemberSlot) {
-        let Some((_, batch)) = self.push_queue.next() else { return };
-        let up = members.table.is_other_up(peer);
-        let peer = self.push_peer(cx, members, peer);
-        let skipped = batch.iter().take_while(|index| !up || !self.needs(cx, **index, &peer)).count();
-        self.push_queue.advance(skipped);
-    }
-
-    /// Takes one datagram from the budget for rumors. Returns `false` if this budget, or one of the hard limits on all
-    /// traffic, does not permit it.
-    fn spend_on_push(&mut self, cx: &mut Context, is_near: bool) -> bool {
-        let first = self.push_queue.next().and_then(|(_, batch)| batch.first());
-        let is_stream =
-            is_near && first.is_some_and(|at| self.origins.get(self.store.get(*at).origin).links.is_stream());
-        if self.speedup.take_prepaid(cx, is_stream) {
-            return true;
-        }
-        let now = cx.now();
-        let most = cx.params.max_datagram as u32;
-        let covered = cx.has_budget() && self.budgets.bytes.covers(now, most) && self.budgets.datagrams.covers(now, 1);
-        if covered {
-            self.budgets.datagrams.take(now, 1);
-        }
-        if is_stream {
-            self.speedup.note_charge(cx, covered);
-        }
-        covered
-    }
-
-    /// Writes new rumors that have to be forwarded to the receiver, as many as fit.
-    pub(crate) fn write_push(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        receiver: MemberSlot,
-        writer: &mut Writer<'_>,
-    ) {
-        let now = cx.now();
-        let Some((_, batch)) = self.push_queue.next() else { return };
-        let receiver = self.push_peer(cx, members, receiver);
-        debug_assert!(writer.is_empty(), "the rumors are the first section");
-        let copied = self.copy_written_rumors(cx, &receiver, batch, writer);
-        let (mut rest, mut pushed) = (&batch[usize::from(copied)..], u64::from(copied));
-        while !rest.is_empty() {
-            pushed += u64::from(writer.push_records(Kind::Rumors, |records| {
-                while let [index, later @ ..] = rest {
-                    if self.needs(cx, *index, &receiver) {
-                        // Ask for reports of duplicates, which prune the links of a steady publisher to a tree. Peers
-                        // in other zones are not asked, since each zone gets two copies on purpose.
-                        let asks =
-                            self.origins.get(self.store.get(*index).origin).links.is_stream() && !receiver.is_far;
-                        if !self.wire_rumor(now, *index, asks).add_to(records) {
-                            return;
-                        }
-                    }
-                    rest = later;
-                }
-            }));
-            // Skip a rumor that is too long for any datagram to this receiver. Other ones wait for the next datagram.
-            let [index, later @ ..] = rest else { break };
-            if !writer.note_left_out(SECTION_HEADER + size_of::<RawRumor>() + usize::from(self.store.get(*index).len()))
-            {
+    /// Writes the next batches of the lanes, and returns their number.
+    fn write_new(&mut self, cx: &mut Context, members: &Members, id: LinkId, writer: &mut Writer<'_>) -> u32 {
+        let is_far = members.zones.is_far(self.flow.links.get(id).peer.slot);
+        let mut written = 0;
+        while let Some(index) = self.next_needed(cx, members, id) {
+            // Reports of duplicates prune the links of a stream to a tree. Each other zone gets two copies on purpose.
+            let asks = !is_far && self.origins.get(self.store.get(index).origin).links.is_stream();
+            let batch = self.wire_batch(cx.now(), index, asks);
+            if batch.write(writer) {
+                written += 1;
+                cx.counters.rumors_pushed += u64::from(batch.contents.count);
+            } else if !writer.note_left_out(SECTION_HEADER + batch.wire_len()) {
                 break;
             }
-            rest = later;
+            // A rumor that is too long for the path is skipped. The peer requests it if longer datagrams turn out to arrive.
+            self.flow.links.pass(id, index);
         }
-        let handled = batch.len() - rest.len();
-        cx.counters.sent_many(Kind::Rumors, pushed);
-        cx.counters.rumors_pushed += pushed;
-        // Later peers can reuse the encoded rumors if none was left out. Copies for another zone differ, because they
-        // never ask for reports of duplicates.
-        if let Some((count, records)) = writer.last_records()
-            && usize::from(count) == handled
-            && !receiver.is_far
-        {
-            self.push_queue.keep_written_rumors(now, count, records);
-        }
-        self.push_queue.advance(handled);
+        cx.counters.sent_many(Kind::Rumors, written.into());
+        written
     }
 
-    /// Copies the first rumors of `batch` as they were written for an earlier peer, if the receiver needs all of them.
-    /// Returns their number.
-    fn copy_written_rumors(&self, cx: &Context, receiver: &PushPeer, batch: &[u32], writer: &mut Writer<'_>) -> u8 {
-        let Some((count, written)) = self.push_queue.written_rumors(cx.now()) else { return 0 };
-        let needs_them =
-            receiver.needs_all || batch[..usize::from(count)].iter().all(|at| self.needs(cx, *at, receiver));
-        if receiver.is_far || !needs_them {
-            return 0;
+    /// Fills the datagram with padding, if the link is fast and its datagrams differ in length. The kernel takes a train of
+    /// datagrams as one message only if they are equally long, and is then several times as fast.
+    fn pad_if_uneven(&mut self, cx: &Context, id: LinkId, writer: &mut Writer<'_>) {
+        let link = self.flow.links.get_mut(id);
+        if !link.has_backlog() || writer.is_empty() {
+            return;
         }
-        writer.push_records(Kind::Rumors, |records| {
-            let _fits = records.push_written(count, written);
-        })
-    }
-
-    /// Returns a retained rumor in its wire form. With `asks`, the receiver sends feedback if it already had the rumor.
-    // Inlining saves a seventh of the instructions of `copies` in `benches/instructions.rs`.
-    #[inline(always)]
-    pub(crate) fn wire_rumor(&self, now: Instant, index: u32, asks: bool) -> Rumor<'_> {
-        let entry = self.store.get(index);
-        let origin = self.origins.get(entry.origin);
-        Rumor {
-            id: RumorId { origin: origin.id, boot: origin.boot, sequence: entry.sequence },
-            topic: entry.topic,
-            class: entry.class,
-            age_us: u32::try_from(now.since(entry.published_at).as_micros()).unwrap_or(u32::MAX),
-            hops: entry.hops,
-            asks,
-            payload: self.store.payload(index),
+        let is_even = core::mem::replace(&mut link.last_len, writer.len()) == writer.len();
+        link.unevenness =
+            if is_even { link.unevenness.saturating_sub(1) } else { UNEVENNESS_MAX.min(link.unevenness + 2) };
+        if link.unevenness > UNEVENNESS_MAX / 2 && self.budgets.is_free && link.congestion.is_fast(cx.now()) {
+            writer.pad(padding::CODE);
         }
     }
 
-    /// Whether rumors wait and no batch is in progress, so that [`Self::begin_batch`] is due.
-    pub(crate) fn needs_batch(&self) -> bool {
-        !self.push_queue.has_batch() && !self.push_queue.waiting().is_empty()
-    }
-
-    /// Returns the peer that gets the next datagram of the batch, and charges that datagram to the rate limit. Returns
-    /// `Continue` if the caller should call again, and `Break(None)` if no rumor waits or a rate limit is reached.
-    pub(crate) fn next_push(&mut self, cx: &mut Context, members: &Members) -> ControlFlow<Option<MemberSlot>> {
-        if !self.push_queue.has_batch() {
-            self.push_now = false;
-            return ControlFlow::Break(None);
+    /// Notes that the link has sent a datagram of `len` bytes. Polls its peer or ends its turn, if that is due.
+    pub(crate) fn note_pushed(&mut self, cx: &mut Context, members: &Members, len: usize) {
+        let Some(id) = self.flow.links.active.nth(0) else { return };
+        if !self.budgets.is_free {
+            self.budgets.bytes.take(cx.now(), len as u32);
         }
-        let Some((peer, _)) = self.push_queue.next() else {
-            self.push_queue.end_batch();
-            return ControlFlow::Continue(());
-        };
-        let turn = self.push_queue.turn();
-        self.skip_unneeded(cx, members, peer);
-        if !self.push_queue.has_batch() || self.push_queue.turn() != turn {
-            // This peer needs no more of the rumors that are being forwarded.
-            return ControlFlow::Continue(());
+        self.flow.links.train += 1;
+        let link = self.flow.links.get(id);
+        let ends_train = self.flow.links.train == TRAIN_MAX;
+        if link.congestion.needs_poll() || ends_train && link.wants_poll {
+            self.flow.queue_poll(cx, members, id);
         }
-        if members.zones.is_far(peer) && !members.zones.has_budget(cx.now(), peer) {
-            // This node's share of the link to the other zone is used up. That zone notices later that it misses these
-            // rumors, and requests them.
-            cx.counters.rumors_held_back += 1;
-            self.push_queue.skip_peer();
-            return ControlFlow::Continue(());
+        if ends_train {
+            self.flow.links.yields = true;
+            self.end_turn(true);
         }
-        if !self.spend_on_push(cx, !members.zones.is_far(peer)) {
-            self.delay_batch(cx);
-            return ControlFlow::Break(None);
-        }
-        ControlFlow::Break(Some(peer))
-    }
-
-    /// Returns the present peer of the batch, and the number of rumors that it has yet to get.
-    pub(crate) fn push_progress(&self) -> Option<(MemberSlot, usize)> {
-        self.push_queue.next().map(|(peer, batch)| (peer, batch.len()))
-    }
-
-    /// Keeps a rumor that exceeds the path MTU from blocking the queue. Skips it if [`Self::push_progress`] is still
-    /// `before` after an attempt to write a datagram. The peer requests the rumor if longer datagrams turn out to reach
-    /// it.
-    pub(crate) fn skip_if_stuck(&mut self, before: Option<(MemberSlot, usize)>) {
-        if self.push_progress() == before {
-            debug_assert!(false, "rumors that are too long were skipped");
-            self.push_queue.advance(1);
-        }
-    }
-}
-
-/// The number of peers that are remembered. A node forwards rumors to fewer peers than this.
-const PEERS: usize = 128;
-
-/// The peers that have said how many event loops they have.
-///
-/// This is a direct-mapped cache, indexed by boot id. After a collision, rumors for the displaced peer go to its first
-/// event loop, which passes them on and announces the number of loops again.
-#[derive(Debug)]
-pub struct PeerLoops {
-    /// The highest number of event loops that any peer has announced.
-    most: u8,
-    peers: [(BootId, u8); PEERS],
-}
-
-impl PeerLoops {
-    /// Creates an empty list: all peers count as having one event loop.
-    pub const fn new() -> Self {
-        Self { most: 1, peers: [(BootId::from_u64(0), 1); PEERS] }
-    }
-
-    /// Notes how many event loops an instance of a peer has.
-    pub fn note(&mut self, boot: BootId, loops: u8) {
-        self.most = self.most.max(loops);
-        self.peers[boot.as_u64() as usize % PEERS] = (boot, loops);
-    }
-
-    /// Returns the number of event loops of a peer, as far as it is known.
-    pub fn get(&self, boot: BootId) -> u8 {
-        let (peer, loops) = self.peers[boot.as_u64() as usize % PEERS];
-        if peer == boot { loops } else { 1 }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_later_peer_may_replace_an_earlier_one() {
-        let [a, b, c] = [5, 5 + PEERS as u64, 6].map(BootId::from_u64);
-        let mut loops = PeerLoops::new();
-        loops.note(a, 1);
-        loops.note(a, 4);
-        loops.note(c, 2);
-        assert_eq!((loops.get(a), loops.get(b), loops.get(c)), (4, 1, 2));
-        loops.note(b, 3);
-        assert_eq!((loops.get(a), loops.get(b), loops.get(c)), (1, 3, 2));
     }
 }

@@ -1,16 +1,15 @@
 //! Sends rumors and their digests in gossip rounds.
 //!
-//! Urgent rumors are sent here only if the queue of the eager push was full. Otherwise the rounds carry only their
-//! digests, and members request the few rumors that the push has missed.
+//! The rounds carry only the digests of rumors that are pushed, and members request the few that the push has missed.
 
-use crate::bounded::{MemberSlot, OriginSlot, TransmitQueue};
+use crate::bounded::{MemberSlot, TransmitQueue};
 use crate::config::Sends;
 use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::members::updates::queue::ENDLESS;
 use crate::rumors::{RUMORS_PER_STEP, Rumors, STEP_PAUSE};
 use crate::types::Class;
-use crate::wire::{Kind, RawDigest, RawRumor, SECTION_HEADER, Writer};
+use crate::wire::{Kind, RawBatch, RawDigest, SECTION_HEADER, Writer};
 
 /// Leaves a rumor that was sent `times` times out of the present burst. If no member can use it, it leaves the queue,
 /// where it would block new publications once it is the oldest in a full store.
@@ -20,6 +19,14 @@ fn pass_over(queue: &mut TransmitQueue<{ Class::ALL.len() }>, index: u32, class:
 }
 
 impl Rumors {
+    /// Whether the batch at `index` was sent in gossip rounds too rarely to be evicted for a publication: with too few
+    /// copies, it could be lost with one member.
+    pub(crate) fn awaits_gossip(&self, cx: &Context, members: &Members, index: u32) -> bool {
+        let peers = (cx.params.fanout as u32).min(members.roster.up_len());
+        let enough = || peers.min(self.rumor_sends(cx, members)).max(1);
+        self.gossip_queue.status(index).is_some_and(|(_, sends)| sends < enough())
+    }
+
     /// Prepares a gossip round.
     ///
     /// If no other member is up, empties the gossip queue in steps. Queued rumors would block new publications once a member
@@ -68,11 +75,11 @@ impl Rumors {
     pub(crate) fn waiting_rumor_bytes(&self) -> usize {
         let payload = self.store.bytes_used().div_ceil(self.store.len().max(1)) as usize;
         let waiting: u32 = Class::ALL.iter().map(|class| self.gossip_queue.waiting(*class as usize)).sum();
-        waiting as usize * (size_of::<RawRumor>() + payload)
+        waiting as usize * (size_of::<RawBatch>() + payload)
     }
 
-    /// Adds rumors and digests to a datagram until at most `reserved` bytes of it remain free. Urgent rumors come
-    /// first. Digests come next, because they show the receiver which rumors it misses.
+    /// Adds rumors and digests to a datagram until at most `reserved` bytes of it remain free. Digests come
+    /// first, because they show the receiver which rumors it misses.
     pub(crate) fn fill_rumors(
         &mut self,
         cx: &mut Context,
@@ -82,12 +89,10 @@ impl Rumors {
         reserved: usize,
     ) {
         self.schedule_fresh_origins(cx, members);
-        for class in [Class::Urgent, Class::Normal, Class::Bulk] {
+        self.write_digests(cx, members, writer, reserved);
+        for class in [Class::Normal, Class::Bulk] {
             if self.gossip_queue.waiting(class as usize) > 0 {
                 self.write_class(cx, members, writer, receiver, class, reserved);
-            }
-            if class == Class::Urgent {
-                self.write_digests(cx, members, writer, reserved);
             }
         }
     }
@@ -103,7 +108,7 @@ impl Rumors {
         reserved: usize,
     ) {
         let now = cx.now();
-        let asks = class != Class::Urgent && cx.params.rumor_rule.feedback;
+        let asks = cx.params.rumor_rule.feedback;
         // Most rumors of a long queue may be of no use to this receiver. Those move to the back.
         let mut skipped = 0;
         while writer.remaining() > reserved && skipped < RUMORS_PER_STEP {
@@ -119,11 +124,11 @@ impl Rumors {
                 skipped += 1;
                 continue;
             }
-            let size = (size_of::<RawRumor>() + usize::from(entry.len())) as u32;
+            let size = (size_of::<RawBatch>() + entry.len()) as u32;
             if !self.budgets.bytes.covers(now, size) {
                 return;
             }
-            if !self.wire_rumor(now, index, asks).write(writer) {
+            if !self.wire_batch(now, index, asks).write(writer) {
                 if !writer.note_left_out(SECTION_HEADER + size as usize) {
                     return;
                 }
@@ -142,7 +147,7 @@ impl Rumors {
             let paid = self.budgets.bytes.spend(now, size);
             debug_assert!(paid, "it was covered");
             cx.counters.sent_one(Kind::Rumors);
-            cx.counters.rumors_told += 1;
+            cx.counters.rumors_told += u64::from(entry.count);
             self.note_sent(cx, members, index, class, times + 1);
         }
     }
@@ -150,34 +155,16 @@ impl Rumors {
     /// Notes that a rumor was sent in a gossip round. `times` is the number of its transmissions so far, this one
     /// included.
     fn note_sent(&mut self, cx: &mut Context, members: &Members, index: u32, class: Class, times: u32) {
-        let limit = match class {
-            // Send the rumor as often as the eager push would have: to `fanout` peers. Members that get no copy learn
-            // from digests that they miss it.
-            Class::Urgent => cx.params.fanout as u32,
-            Class::Normal | Class::Bulk => self.rumor_sends(cx, members),
-        };
+        let limit = self.rumor_sends(cx, members);
         let record = &mut self.store.get_mut(index).send_record;
         let rng = &mut cx.rng;
         let rule = cx.params.rumor_rule;
-        let stops = class != Class::Urgent && rule.told(record, self.round, |n| rng.below(n));
+        let stops = rule.told(record, self.round, |n| rng.below(n));
         self.gossip_queue.add_to_burst(index);
         if stops || times >= limit {
             self.gossip_queue.remove(index);
         } else {
             self.gossip_queue.put(index, class as usize, times);
-        }
-    }
-
-    /// Notes a received duplicate. If it is an urgent rumor in the gossip queue, it counts as one of this node's sends.
-    pub(crate) fn note_duplicate(&mut self, cx: &mut Context, origin: OriginSlot, sequence: u64, class: Class) {
-        if class != Class::Urgent || self.gossip_queue.waiting(class as usize) == 0 {
-            return;
-        }
-        let Some(index) = self.store.find(origin, sequence) else { return };
-        match self.gossip_queue.status(index) {
-            Some((_, times)) if times + 1 >= cx.params.fanout as u32 => self.gossip_queue.remove(index),
-            Some((_, times)) => self.gossip_queue.put(index, class as usize, times + 1),
-            None => {}
         }
     }
 
@@ -192,10 +179,11 @@ impl Rumors {
         sends.min(crate::bounded::TRANSMISSIONS_MAX)
     }
 
-    /// Notes feedback that a rumor from this node was a duplicate. The stopping rule may then remove it from the queue.
-    pub(crate) fn note_redundant_send(&mut self, cx: &mut Context, origin: OriginSlot, sequence: u64) {
-        let found = self.store.find(origin, sequence);
-        let Some(index) = found.filter(|index| self.gossip_queue.status(*index).is_some()) else { return };
+    /// Notes feedback that the batch at `index` was a duplicate. The stopping rule may then remove it from the queue.
+    pub(crate) fn note_redundant_send(&mut self, cx: &mut Context, index: u32) {
+        if self.gossip_queue.status(index).is_none() {
+            return;
+        }
         let (rule, rng) = (cx.params.rumor_rule, &mut cx.rng);
         if rule.was_useless(&mut self.store.get_mut(index).send_record, |n| rng.below(n)) {
             self.gossip_queue.remove(index);

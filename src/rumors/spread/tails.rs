@@ -9,8 +9,9 @@ use crate::bounded::{MemberSlot, OriginSlot};
 use crate::context::{Context, Message, Timer};
 use crate::members::Members;
 use crate::rumors::Rumors;
+use crate::rumors::flow::links::Peer;
+use crate::rumors::flow::quiet_time;
 use crate::rumors::origins::Origin;
-use crate::types::Span;
 use crate::wire::{Kind, RawDigest, Writer};
 
 /// The maximum number of streams that wait for probes. Their digests fit one datagram. Further streams are shown only
@@ -20,16 +21,9 @@ const STREAMS_MAX: usize = 32;
 const PEERS_MAX: usize = 16;
 /// The time of each probe after the last rumor, in [quiet times](quiet_time).
 const PROBES_AFTER: [u32; 2] = [1, 2];
-/// The [quiet time](quiet_time) is a gossip interval divided by this number.
-const QUIET_PART: u32 = 64;
 /// Probes are sent only while the rate limit for rumors has saved up the datagrams of a second divided by this number.
 /// That is about half of what it can save, so probes never delay a rumor.
 const RESERVE_PART: u32 = 25;
-
-/// Returns the pause in a stream after which its end is shown. No timeout of a request is shorter.
-pub(crate) fn quiet_time(cx: &Context) -> Span {
-    cx.params.gossip_interval / QUIET_PART
-}
 
 /// The urgent streams that this node has just forwarded.
 #[derive(Debug, Default)]
@@ -67,8 +61,8 @@ impl Rumors {
     /// Queues a probe for each member that gets a stream which has paused.
     pub(crate) fn on_tails_timer(&mut self, cx: &mut Context, members: &Members) {
         let (now, quiet) = (cx.now(), quiet_time(cx));
-        let Self { tails: Tails { waiting, shown }, origins, budgets, .. } = self;
-        let mut peers = ArrayVec::<MemberSlot, PEERS_MAX>::new();
+        let Self { tails: Tails { waiting, shown }, origins, budgets, flow, .. } = self;
+        let mut peers = ArrayVec::<Peer, PEERS_MAX>::new();
         let mut next = now + quiet;
         shown.clear();
         waiting.retain(|origin| {
@@ -84,8 +78,9 @@ impl Rumors {
             record.probes_left -= 1;
             shown.push(*origin);
             for slot in record.links.eager_peers().filter(|slot| is_child(members, record, *slot)) {
-                if !peers.contains(&slot) {
-                    let _fits = peers.try_push(slot);
+                let peer = flow.links.peer_for(members, slot, record.id);
+                if !peers.contains(&peer) {
+                    let _fits = peers.try_push(peer);
                 }
             }
             record.probes_left > 0
@@ -95,25 +90,23 @@ impl Rumors {
             cx.arm(Timer::StreamTails, next.max(now + quiet / 2));
         }
         let reserve = cx.params.datagrams_per_second / RESERVE_PART;
-        for slot in peers {
-            // While a rate limit delays the push, a digest would overtake the rumors that it shows.
-            let is_idle = !cx.is_armed(Timer::RumorPush) && cx.has_budget() && budgets.datagrams.covers(now, reserve);
-            if is_idle && cx.try_push(members.table.outgoing(slot, Message::StreamTails)) {
+        for peer @ Peer { slot, event_loop } in peers {
+            // While rumors wait on the link, a digest would overtake those that it shows.
+            let has_backlog = flow.links.find(peer).is_some_and(|id| flow.links.get(id).has_backlog());
+            let is_idle = !has_backlog && cx.has_budget() && budgets.datagrams.covers(now, reserve);
+            if is_idle && cx.try_push(members.table.outgoing(slot, Message::StreamTails { event_loop })) {
                 budgets.datagrams.take(now, 1);
             }
         }
     }
 
     /// Writes a probe: the digests of the streams that have paused, and that the receiver gets from this node.
-    pub(crate) fn write_tails(
-        &mut self,
-        cx: &mut Context,
-        members: &Members,
-        receiver: MemberSlot,
-        writer: &mut Writer<'_>,
-    ) {
+    pub(crate) fn write_tails(&mut self, cx: &mut Context, members: &Members, receiver: Peer, writer: &mut Writer<'_>) {
         for origin in self.tails.shown.clone() {
-            let is_wanted = self.origins.at(origin).is_some_and(|record| is_child(members, record, receiver));
+            let is_wanted = self.origins.at(origin).is_some_and(|record| {
+                is_child(members, record, receiver.slot)
+                    && self.flow.links.peer_for(members, receiver.slot, record.id) == receiver
+            });
             if is_wanted && self.sends_digests_of(cx, members, origin) {
                 let digest = RawDigest::new(&self.digest_of(cx, origin));
                 cx.put(writer, Kind::RumorDigests, &digest);

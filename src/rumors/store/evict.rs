@@ -1,139 +1,110 @@
-//! Evicts the oldest rumors from the store when new ones need room.
+//! Makes room in the store for a new batch.
 //!
-//! A fast stream fills the store within milliseconds, which is less than a repair takes. It must not cost other streams
-//! their rumors. So two kinds get a second chance, and move to the end of the queue: this node's latest own rumors, which
-//! others may still request, and rumors that are held back behind a gap. Each kind has a share of the store.
+//! A flood fills the store within milliseconds, which is less than a repair takes. It must not cost other streams their
+//! rumors, so not every oldest batch is evicted. Some are renewed instead.
 
-use super::{RetainedRumor, Room, RumorStore};
+use super::Stored;
+use crate::bounded::OriginSlot;
+use crate::config::Limits;
 use crate::context::Context;
-use crate::events::Event;
-use crate::members::Members;
 use crate::rumors::Rumors;
-use crate::rumors::origins::Step;
 
-/// No rumor gets a second chance once it is this many gossip intervals old.
-const RENEWED_INTERVALS: u32 = 100;
+/// A batch that only should stay is evicted once it is this many gossip intervals old.
+const RECENT_INTERVALS: u32 = 100;
+/// A new batch spares those of an origin that has less than this part of what its own origin has.
+const SPARED_PART: u32 = 4;
+/// Each new batch pays for this many renewals of batches that only should stay.
+const RENEWALS_PER_BATCH: u32 = 3;
+/// The most batches that must stay, and the most renewals that are saved up. This bounds the work of one call.
+const KEPT_MAX: u32 = 8_192;
 
-fn is_recent(cx: &Context, rumor: &RetainedRumor) -> bool {
-    rumor.age(cx.now()) < cx.params.gossip_interval * RENEWED_INTERVALS
+/// What happens to the oldest batch if another one needs room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    /// It is evicted.
+    None,
+    /// It is renewed, unless that has been too much work lately.
+    ShouldStay,
+    /// It is renewed, because it would be lost otherwise.
+    MustStay,
 }
 
-/// Returns the number of its latest rumors that an origin keeps. That is a little more than the window of flow control.
-fn own_share(store: &RumorStore) -> u64 {
-    u64::from(store.len()) * 3 / 8
+/// Whether this many batches and bytes are within `eighths` of the store.
+pub(crate) fn is_within(limits: &Limits, eighths: u32, batches: u64, bytes: u64) -> bool {
+    let part = |whole: u32| u64::from(whole) * u64::from(eighths) / 8;
+    batches <= part(limits.rumors.min(KEPT_MAX)) && bytes <= part(limits.rumor_bytes)
 }
 
-/// Whether a rumor is held back, or is among this node's latest own ones.
-pub(crate) fn may_be_renewed(rumors: &Rumors, rumor: &RetainedRumor) -> bool {
-    rumor.held || rumor.hops == 0 && rumors.last_own() - rumor.sequence < own_share(&rumors.store)
-}
-
-/// Evicts the oldest rumor, or gives it a second chance. The shares leave an eighth of the rumors to evict.
-pub(crate) fn evict_or_renew(cx: &mut Context, members: &Members, rumors: &mut Rumors) {
-    let Some((index, &oldest)) = rumors.store.oldest() else { return };
-    // The window bounds the renewals in a row, however large the store is.
-    let window = cx.params.limits.rumor_window;
-    let is_in_share = if oldest.held {
-        rumors.releases.held() <= (rumors.store.len() / 2).min(window)
-    } else {
-        may_be_renewed(rumors, &oldest) && rumors.last_own() - oldest.sequence <= window.into()
-    };
-    if !is_in_share || !is_recent(cx, &oldest) {
-        return rumors.evict_rumor(cx, members);
-    }
-    let queued = rumors.gossip_queue.status(index);
-    if queued.is_some() {
-        rumors.gossip_queue.remove(index);
-    }
-    cancel_push(cx, rumors, index);
-    let store = &mut rumors.store;
-    let index = if oldest.held { rumors.releases.renew_oldest(store, index) } else { store.renew_oldest() };
-    if let Some((class, sends)) = queued {
-        rumors.gossip_queue.put(index, class, sends);
-    }
-}
-
-/// Takes the oldest rumor, which is about to lose its index, out of the queue for eager push.
-fn cancel_push(cx: &mut Context, rumors: &mut Rumors, index: u32) {
-    if rumors.push_queue.oldest() == Some(index) {
-        rumors.push_queue.remove_oldest();
-        cx.counters.rumors_evicted_early += 1;
-    }
+fn is_recent(cx: &Context, batch: &Stored) -> bool {
+    batch.age(cx.now()) < cx.params.gossip_interval * RECENT_INTERVALS
 }
 
 impl Rumors {
-    /// Evicts the oldest rumors until there is room for a payload of `len` bytes, and returns this room.
-    pub(crate) fn evict_for(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
-        match self.room_after_quick_eviction(len) {
-            Some(room) => room,
-            None => self.evict_slowly(cx, members, len),
+    /// Returns how much a batch is needed, if a new one of the origin `newcomer` wants its room.
+    pub(crate) fn need_of(&self, cx: &Context, batch: &Stored, newcomer: Option<OriginSlot>) -> Need {
+        let is_own = batch.hops == 0;
+        if batch.held || is_own && !self.flow.own.is_released(batch.first) {
+            return Need::MustStay;
         }
+        if !is_recent(cx, batch) {
+            return Need::None;
+        }
+        if is_own && !self.flow.own.is_confirmed(batch.last()) {
+            return Need::MustStay;
+        }
+        let retained = |origin| self.origins.get(origin).retained;
+        let is_spared = newcomer.is_some_and(|newcomer| retained(batch.origin) * SPARED_PART < retained(newcomer));
+        let is_under_way = self.flow.streams.is_under_way(cx, batch.origin, batch.last());
+        if is_spared || is_under_way || batch.unread > 0 { Need::ShouldStay } else { Need::None }
     }
 
-    /// The general case of [`Self::evict_for`]: several rumors must be evicted, or the oldest still waits to be sent or
-    /// delivered. Each rumor takes at least a byte, so the evictions follow `len` and not the size of the store.
-    fn evict_slowly(&mut self, cx: &mut Context, members: &Members, len: usize) -> Room {
-        loop {
-            match self.store.room_for(len) {
-                Some(room) => return room,
-                None => evict_or_renew(cx, members, self),
+    /// Evicts or renews the oldest batches until one with `len` bytes fits. Returns `false` if all must stay, or if
+    /// `must_wait` says so of the index of one that would be evicted.
+    pub(crate) fn make_room(
+        &mut self,
+        cx: &mut Context,
+        newcomer: Option<OriginSlot>,
+        len: usize,
+        must_wait: impl Fn(&Self, &Context, u32) -> bool,
+    ) -> bool {
+        self.renewals = (self.renewals + RENEWALS_PER_BATCH).min(self.store.len().min(KEPT_MAX));
+        let mut kept_in_a_row = 0;
+        while !self.store.has_room(len) {
+            let Some((index, oldest)) = self.store.oldest() else { return false };
+            match self.need_of(cx, oldest, newcomer) {
+                Need::MustStay if kept_in_a_row == self.store.len() => return false,
+                Need::MustStay => {
+                    kept_in_a_row += 1;
+                    self.store.renew_oldest();
+                }
+                Need::ShouldStay if self.renewals > 0 => {
+                    self.renewals -= 1;
+                    kept_in_a_row = 0;
+                    self.store.renew_oldest();
+                }
+                Need::ShouldStay | Need::None if must_wait(self, cx, index) => return false,
+                Need::ShouldStay | Need::None => {
+                    kept_in_a_row = 0;
+                    self.evict_oldest(cx);
+                }
             }
         }
+        true
     }
 
-    /// Returns the room for a payload of `len` bytes, if that takes at most one eviction. Never evicts a rumor that
-    /// still waits to be delivered or sent.
-    pub(crate) fn room_after_quick_eviction(&mut self, len: usize) -> Option<Room> {
-        if let Some(room) = self.store.room_for(len) {
-            return Some(room);
-        }
-        let (index, entry) = self.store.oldest()?;
-        let is_queued = !self.gossip_queue.is_empty() && self.gossip_queue.status(index).is_some()
-            || !self.push_queue.is_empty() && self.push_queue.oldest() == Some(index);
-        if is_queued || may_be_renewed(self, entry) {
-            return None;
-        }
-        self.origins.get_mut(entry.origin).note_eviction(entry.sequence);
-        self.store.pop();
-        self.store.room_for(len)
-    }
-
-    /// Removes the oldest rumor from the store. If it was held back for in-order delivery, it is given up.
-    pub(crate) fn evict_rumor(&mut self, cx: &mut Context, members: &Members) {
-        let Some((index, entry)) = self.store.oldest() else { return };
-        let (origin, sequence, held) = (entry.origin, entry.sequence, entry.held);
-        if held {
-            self.give_up_held(cx, members, index);
-        }
-        if self.gossip_queue.status(index).is_some() {
+    /// Removes the oldest batch from the store and from all queues. It must not be one that must stay.
+    pub(crate) fn evict_oldest(&mut self, cx: &mut Context) {
+        let Some((index, &oldest)) = self.store.oldest() else { return };
+        debug_assert!(!oldest.held, "it has arrived, and would never be delivered");
+        let is_gossiped = !self.gossip_queue.is_empty() && self.gossip_queue.status(index).is_some();
+        if is_gossiped {
             self.gossip_queue.remove(index);
-            cx.counters.rumors_evicted_early += 1;
         }
-        cancel_push(cx, self, index);
-        self.origins.get_mut(origin).note_eviction(sequence);
+        let was_next = self.flow.links.forget(index);
+        if is_gossiped || was_next {
+            cx.counters.rumors_evicted_early += u64::from(oldest.count);
+        }
+        self.origins.get_mut(oldest.origin).note_eviction(oldest.last());
         self.store.pop();
-    }
-
-    /// Gives up a rumor that was held back for in-order delivery. If its origin should still have it, it counts as missing
-    /// again. Otherwise it is reported as lost, together with all missing rumors before it.
-    fn give_up_held(&mut self, cx: &mut Context, members: &Members, index: u32) {
-        self.releases.end_hold(&mut self.origins, &mut self.store, index);
-        let entry = self.store.get(index);
-        let (origin, sequence, is_recent) = (entry.origin, entry.sequence, is_recent(cx, entry));
-        let (record, bits) = self.origins.with_bits(origin);
-        if sequence <= record.window.complete() {
-            // Nothing before it is missing, but its release has not reached it.
-            cx.counters.rumors_lost += 1;
-            cx.emit(Event::RumorsLost { origin: record.id, boot: record.boot, from: sequence, to: sequence });
-            return;
-        }
-        record.window.unmark(bits, sequence);
-        let is_within_share = record.window.highest() - record.window.complete() <= own_share(&self.store);
-        let origin_has_it = is_recent && is_within_share && record.is_up(cx, members);
-        if origin_has_it {
-            self.note_origin_change(cx, members, origin);
-        } else {
-            self.give_up(cx, members, Step::towards(cx, &self.origins, origin, sequence));
-        }
     }
 }

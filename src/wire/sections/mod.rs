@@ -32,7 +32,7 @@ use join::{RawCookie, RawHello, RawPage, RawPageRequest, RawWhois};
 use member_repair::{Listing, RawSums, RawWant};
 use probes::{RawAck, RawLeave, RawNack, RawPing, RawPingRequest};
 use rumor_repair::{RawDigest, RawRumorIds, RawRumorSync, RumorPage};
-use rumors::Rumors;
+use rumors::Batches;
 use state_page::StatePage;
 use state_repair::{RawStateSums, RawStateWant, StateListing};
 use state_walk::{RawStateSpan, RawStateWalk};
@@ -132,7 +132,7 @@ sections! {
     /// Asks for the complete records of some members.
     Want(&'a [RawWant]) = "want",
     /// Rumors with their payloads.
-    Rumors(Rumors<'a>) = "rumors",
+    Rumors(Batches<'a>) = "rumors",
     /// Says which rumors of each publisher the sender has received.
     RumorDigests(&'a [RawDigest]) = "rumor_digests",
     /// Tells a node which of the rumors that it sent were unnecessary, because the sender of this section already had

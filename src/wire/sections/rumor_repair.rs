@@ -11,12 +11,12 @@
 //! `ahead` is the distance from `complete` to the highest number that it has heard of. `kept` says how many of the
 //! latest rumors up to `complete` it can still send to others.
 //!
-//! Two sections that name sets of rumors: kind 18, rumor feedback, names rumors that the sender already had when they
+//! Two sections that name ranges of rumors: kind 18, rumor feedback, names rumors that the sender already had when they
 //! arrived. Kind 19, rumor wants, names rumors that the sender asks for.
 //!
 //! ```text
 //!  0  origin's node id u64    8  origin's boot id, low half u32    12  base, 6 bytes
-//! 18  bitmap of the 64 sequence numbers after the base u64, bit 0 the first
+//! 18  number of rumors after the base u32                            22  whether the request grafts its link u8
 //! ```
 //!
 //! Section kind 20, rumor sync: asks which rumors the receiver has, for all origins whose node id is at least
@@ -110,7 +110,7 @@ impl RawDigest {
 
 impl Record for RawDigest {}
 
-/// A set of up to 64 rumors of one origin with neighbouring sequence numbers.
+/// Consecutive rumors of one origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RumorIds {
     /// The node that published the rumors.
@@ -118,68 +118,67 @@ pub struct RumorIds {
     /// The low half of the boot id that the origin had when it published the rumors. Each run of a process has its own
     /// boot id.
     pub boot: u32,
-    /// The sequence number just before the first one in the bitmap.
+    /// The sequence number just before the first one.
     pub base: u64,
-    /// A bitmap of the 64 sequence numbers after `base`. The lowest bit is the first number. At least one bit is set.
-    pub which: u64,
+    /// The number of rumors, at least 1.
+    pub count: u32,
+    /// In a request: whether the sender also wants the later rumors of the origin, if that publishes steadily.
+    pub grafts: bool,
 }
 
 impl RumorIds {
-    /// Returns the sequence numbers in the set, in ascending order.
-    pub fn sequences(&self) -> impl Iterator<Item = u64> + use<> {
-        let (base, mut left) = (self.base, self.which);
-        core::iter::from_fn(move || {
-            let bit = left.trailing_zeros();
-            (left != 0).then(|| {
-                left &= left - 1;
-                base + 1 + u64::from(bit)
-            })
-        })
+    /// Returns the sequence number of the last rumor.
+    #[must_use]
+    pub const fn last(&self) -> u64 {
+        self.base + self.count as u64
     }
 }
 
-/// A set of rumor ids on the wire.
+/// A range of rumor ids on the wire.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawRumorIds {
     origin: U64,
     boot: U32,
     base: RawSequence,
-    which: U64,
+    count: U32,
+    grafts: u8,
 }
 
 const _: () = {
-    assert!(size_of::<RawRumorIds>() == 26 && align_of::<RawRumorIds>() == 1);
-    assert!(offset_of!(RawRumorIds, base) == 12 && offset_of!(RawRumorIds, which) == 18);
+    assert!(size_of::<RawRumorIds>() == 23 && align_of::<RawRumorIds>() == 1);
+    assert!(offset_of!(RawRumorIds, base) == 12 && offset_of!(RawRumorIds, count) == 18);
 };
 
 impl RawRumorIds {
-    /// Returns the set in its wire form.
+    /// Returns the range in its wire form.
     #[must_use]
     pub fn new(ids: &RumorIds) -> Self {
         Self {
             origin: ids.origin.as_u64().into(),
             boot: ids.boot.into(),
             base: RawSequence::new(ids.base),
-            which: ids.which.into(),
+            count: ids.count.into(),
+            grafts: ids.grafts.into(),
         }
     }
 
-    /// Returns the set of ids.
+    /// Returns the range of ids.
     #[must_use]
     pub fn get(&self) -> RumorIds {
         RumorIds {
             origin: NodeId::from_u64(self.origin.get()),
             boot: self.boot.get(),
             base: self.base.get(),
-            which: self.which.get(),
+            count: self.count.get(),
+            grafts: self.grafts != 0,
         }
     }
 }
 
 impl Record for RawRumorIds {
     fn check(&self) -> bool {
-        self.which.get() != 0
+        self.count.get() != 0 && self.grafts <= 1
     }
 }
 

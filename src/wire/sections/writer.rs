@@ -68,19 +68,6 @@ impl Records<'_> {
         (self.rest, self.left) = (rest, self.left - 1);
         true
     }
-
-    /// Adds `count` records that are in their wire form already. Returns `false`, and changes nothing, if they do not all
-    /// fit.
-    #[must_use]
-    pub(crate) fn push_written(&mut self, count: u8, records: &[u8]) -> bool {
-        if count > self.left || records.len() > self.rest.len() {
-            return false;
-        }
-        let (room, rest) = core::mem::take(&mut self.rest).split_at_mut(records.len());
-        room.copy_from_slice(records);
-        (self.rest, self.left) = (rest, self.left - count);
-        true
-    }
 }
 
 impl<'b> Writer<'b> {
@@ -115,6 +102,11 @@ impl<'b> Writer<'b> {
     #[must_use]
     pub const fn len(&self) -> usize {
         self.len
+    }
+
+    /// Returns the length that the datagram has if nothing is added.
+    pub(crate) const fn finished_len(&self) -> usize {
+        self.len + self.check
     }
 
     /// Returns whether no section has been written.
@@ -211,11 +203,6 @@ impl<'b> Writer<'b> {
             }
         }
         added
-    }
-
-    /// Returns the number of records in the last section, and their bytes.
-    pub(crate) fn last_records(&self) -> Option<(u8, &[u8])> {
-        self.open.as_ref().map(|open| (open.count, &self.buf[open.at + SECTION_HEADER..self.len]))
     }
 
     /// Adds one record that consists of a fixed part and several parts of variable length. Returns `false`, and changes
@@ -319,6 +306,18 @@ impl<'b> Writer<'b> {
             written += 1;
         }
         written
+    }
+
+    /// Adds a section with `count` records that consists of these parts. Returns `false`, and changes nothing, if it does not fit.
+    #[must_use]
+    pub(crate) fn push_section(&mut self, kind: u8, count: u8, parts: &[&[u8]]) -> bool {
+        if SECTION_HEADER + parts.iter().map(|part| part.len()).sum::<usize>() > self.remaining() {
+            return false;
+        }
+        self.begin_section(kind);
+        parts.iter().for_each(|part| self.append(part));
+        (0..count).for_each(|_| self.count_record());
+        true
     }
 
     /// Returns how many bytes fit into a new section after its header and a fixed part of `head` bytes.

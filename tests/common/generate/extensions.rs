@@ -1,13 +1,15 @@
-//! Generates the sections of votes, of questions, and of the starts and ends of rumors.
+//! Generates the sections of votes, of questions, of the starts and ends of rumors, and of flow control.
 
 use arbitrary::{Result, Unstructured};
+use bruit::internals::Rng;
 use bruit::internals::extensions::ExtensionKind;
+use bruit::internals::extensions::polls::{Poll, RawAck, RawEnds, RawProgress, RawStamp, RawTarget, Report};
 use bruit::internals::extensions::rumor_ends::{RawEndsRequest, RawRumorEnd};
 use bruit::internals::extensions::rumor_start::RawRumorStartRequest;
 use bruit::internals::extensions::seating::{Lineage, Seat, Seating, SeatingSection, Seats, VoterId};
 use bruit::internals::extensions::vote::RawVote;
 use bruit::internals::extensions::vote_request::RawVoteRequest;
-use bruit::internals::wire::{self, Claim, State, Writer};
+use bruit::internals::wire::{self, Claim, RawSequence, State, Writer};
 use bruit::{Incarnation, Instant, RumorId, Span, Topic};
 
 use crate::common::cast::Actor;
@@ -77,10 +79,14 @@ impl RumorBound {
         Ok(Self { rumor: RumorId { origin: origin.id(), boot, sequence }, ago: Span::millis(ago_ms) })
     }
 
-    /// Asks for the start, tells the start, or tells the end and asks for more ends. Returns whether there was room.
+    /// Asks for the start, tells the start, or tells the end and asks for more ends. Also polls the
+    /// receiver about the rumor, or reports to it. Returns whether there was room.
     pub fn write(&self, u: &mut Unstructured<'_>, writer: &mut Writer<'_>) -> Result<bool> {
         let RumorId { origin, boot, sequence } = self.rumor;
         let request = RawRumorStartRequest::new(origin, boot, self.ago);
+        let mut rng = Rng::from_seed(sequence ^ self.ago.as_nanos());
+        let drawn = [(); 16].map(|()| rng.below(256) as u8);
+        self.write_progress(&mut Unstructured::new(&drawn), writer)?;
         Ok(match u.int_in_range(0..=2)? {
             0 => request.write(writer),
             1 => request.answer(sequence).write(writer),
@@ -89,6 +95,24 @@ impl RumorBound {
                     && RawEndsRequest::new((boot > 0).then_some((origin, boot))).write(writer)
             }
         })
+    }
+
+    fn write_progress(&self, u: &mut Unstructured<'_>, writer: &mut Writer<'_>) -> Result<bool> {
+        let (origin, boot) = (self.rumor.origin.as_u64().into(), self.rumor.boot.into());
+        let sequence = RawSequence::new(self.rumor.sequence.min(RawSequence::MAX));
+        let ends = RawEnds { from_loop: 0, loops: 1, to_loop: u8::from(u.ratio(1, 16)?) };
+        let mut total = || u.choose(&[0, 1, 100, 1_200, 1 << 20, u32::MAX]).map(|total| (*total).into());
+        let stamp = RawStamp { batches: total()?, bytes: total()?, micros: total()? };
+        let (received, room) = (total()?, [total()?, total()?, total()?]);
+        let (flags, hops) = (u.int_in_range(0..=3)?, u.arbitrary()?);
+        if u.arbitrary()? {
+            let streams = &[RawTarget { origin, boot, sequence, flags }];
+            return Ok(Poll { ends, head: stamp, streams }.write(ExtensionKind::Poll.code(), writer));
+        }
+        let done = if u.arbitrary()? { sequence } else { RawSequence::new(u.int_in_range(0..=200)?) };
+        let streams = &[RawProgress { origin, boot, arrived: sequence, done, room, hops, is_left_behind: flags / 2 }];
+        let head = RawAck { stamp, received, is_answer: flags % 2 };
+        Ok(Report { ends, head, streams }.write(ExtensionKind::Report.code(), writer))
     }
 }
 

@@ -153,15 +153,12 @@ fn sequence(u: &mut Unstructured<'_>) -> Result<u64> {
 fn heard(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Heard> {
     let id = RumorId { origin: node_id(u, cast)?, boot: boot_id(u, cast)?.tag(), sequence: sequence(u)?.max(1) };
     let len = u.int_in_range(0..=80)?;
-    Ok(Heard {
-        id,
-        topic: Topic::from_u64(u64::from(small(u)?)),
-        class: *u.choose(Class::ALL)?,
-        age_us: small(u)?,
-        hops: u.arbitrary()?,
-        asks: u.arbitrary()?,
-        payload: vec![u.arbitrary()?; len],
-    })
+    let (topic, class, age_us) = (Topic::from_u64(u64::from(small(u)?)), *u.choose(Class::ALL)?, small(u)?);
+    let (hops, asks, byte): (u8, bool, u8) = (u.arbitrary()?, u.arbitrary()?, u.arbitrary()?);
+    let (count, len_max) = [(0, 0), (0, 0), (1, 80), (5, 40), (63, 2)][usize::from(byte % 5)];
+    let next = |n: u64| (Topic::from_u64(n / 3 % 2), vec![byte; (n * u64::from(hops) % (len_max + 1)) as usize]);
+    let more = (id.sequence..RawSequence::MAX).take(count).map(next).collect();
+    Ok(Heard { id, topic, class, age_us, hops: hops % 128, asks, payload: vec![byte; len], more })
 }
 
 fn digest(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Digest> {
@@ -176,8 +173,10 @@ fn digest(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Digest> {
 }
 
 fn rumor_ids(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<RumorIds> {
-    let which = u.arbitrary::<u64>()?.max(1);
-    Ok(RumorIds { origin: node_id(u, cast)?, boot: boot_id(u, cast)?.tag(), base: sequence(u)?, which })
+    let bits: u64 = u.arbitrary()?;
+    let (count, grafts) = (((bits as u32) >> (bits >> 59)).max(1), bits >> 32 & 1 == 1);
+    let (origin, boot, base) = (node_id(u, cast)?, boot_id(u, cast)?.tag(), sequence(u)?);
+    Ok(RumorIds { origin, boot, base, count, grafts })
 }
 
 fn rumor_page(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Record> {

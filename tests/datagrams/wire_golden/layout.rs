@@ -209,12 +209,13 @@ fn section(cut: &mut Cut<'_>) {
             (1..count).for_each(|_| claim(cut));
         }
         "want" => (0..count).for_each(|_| cut.hex(8, "node id")),
-        "rumors" => (0..count).for_each(|_| rumor(cut)),
+        "rumors" => (0..count).for_each(|_| batch(cut)),
         "rumor_digests" => (0..count).for_each(|_| digest(cut)),
         "rumor_feedback" | "rumor_wants" => (0..count).for_each(|_| {
             origin(cut);
             cut.number(6, "base");
-            cut.field(8, |n| format!("which of the 64 beyond {n:#b}"));
+            cut.number(4, "count");
+            cut.number(1, "grafts");
         }),
         "rumor_sync" => {
             cut.hex(4, "nonce");
@@ -291,20 +292,24 @@ fn origin(cut: &mut Cut<'_>) {
     cut.hex(4, "origin's boot id, low half");
 }
 
-fn rumor(cut: &mut Cut<'_>) {
+fn batch(cut: &mut Cut<'_>) {
     cut.hex(8, "origin's node id");
     cut.hex(8, "topic");
     cut.hex(4, "origin's boot id, low half");
-    cut.number(6, "sequence");
-    let len = cut.number(2, "length of the payload");
+    cut.number(6, "first sequence");
     cut.number(4, "age in microseconds");
-    cut.number(1, "hops");
-    cut.field(1, |n| {
-        let class = ["urgent", "normal", "bulk"][(n & 0x7f) as usize];
-        format!("class: {class}{}", if n & 0x80 == 0 { "" } else { ", asks for feedback" })
-    });
-    if len > 0 {
-        cut.text(len, "payload");
+    cut.field(1, |n| format!("hops {}{}", n & 0x7f, if n & 0x80 == 0 { "" } else { "; asks for feedback" }));
+    let count =
+        cut.field(1, |n| format!("rumors {}; class: {}", n % 64 + 1, ["urgent", "normal", "bulk"][n as usize / 64]));
+    for _ in 0..=count % 64 {
+        let more = |n| if n & 0x8000 == 0 { "" } else { "; has a topic" };
+        let head = cut.field(2, |n| format!("length of the payload {}{}", n & 0x7fff, more(n))) as usize;
+        if head & 0x8000 != 0 {
+            cut.hex(8, "topic");
+        }
+        if head & 0x7fff > 0 {
+            cut.text(head & 0x7fff, "payload");
+        }
     }
 }
 

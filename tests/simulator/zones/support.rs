@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bruit::internals::wire::Section;
+use bruit::internals::wire::{Section, rumor_ids};
 use bruit::{
     Class, Config, Event, Instant, Limits, Node, Order, Publication, RumorId, SharedOp, SharedValue, SharedWrite, Span,
     Topic, ZoneLinks,
@@ -44,7 +44,7 @@ impl Observer for Watch {
         self.crossed[second][to] += passing.bytes.len() as u64 + 28;
         for section in passing.sections().into_iter().flatten() {
             if let Section::Rumors(rumors) = section {
-                rumors.into_iter().for_each(|rumor| *self.copies.entry((rumor.id, to)).or_default() += 1);
+                rumor_ids(rumors).for_each(|id| *self.copies.entry((id, to)).or_default() += 1);
             }
         }
     }

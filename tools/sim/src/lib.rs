@@ -39,6 +39,7 @@
 
 mod addresses;
 mod build;
+mod cable;
 mod disk;
 mod envelope;
 pub mod experiment;
@@ -58,6 +59,7 @@ mod world;
 
 pub use addresses::address;
 pub use build::Build;
+pub use cable::Cable;
 pub use envelope::{Envelope, Sender, Writable};
 pub use keys::numbered_keys;
 pub use link::{Latency, Link};
@@ -66,7 +68,6 @@ pub use observe::{FolderEvent, Observer, Written};
 pub use passing::{Fate, Passing};
 pub use spec::{Death, HostId, Spec};
 pub use tally::Tally;
-pub use world::host::Cable;
 pub use world::shortage::Shortage;
 pub use world::work::CheckedCalls;
 pub use world::{Bounds, World};

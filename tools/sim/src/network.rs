@@ -1,10 +1,12 @@
 //! The network between the hosts. A test can set links for a pair of hosts, for a pair of zones or for all hosts. It
-//! can also cut links in one direction, partition the network, and limit the size of packets.
+//! can also cut links in one direction, partition the network, and limit speeds and the size of packets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bruit::Instant;
 use bruit::internals::Rng;
 
+use super::cable::{Bottleneck, Cable};
 use super::link::{Latency, Link, Passage};
 use super::spec::HostId;
 
@@ -38,6 +40,9 @@ pub struct Network {
     between_zones: BTreeMap<(u16, u16), Link>,
     /// The zone of each host, by host index.
     zone_of: Vec<u16>,
+    /// The cables that all datagrams from one zone to another share, and those that lead to a host.
+    trunks: BTreeMap<(u16, u16), Bottleneck>,
+    downlinks: BTreeMap<HostId, Bottleneck>,
     cuts: BTreeSet<(HostId, HostId)>,
     /// The side of the partition on which each host is, by host index. Hosts that were not passed to
     /// [`Network::partition`] are on side 0. Empty if there is no partition.
@@ -73,6 +78,24 @@ impl Network {
     pub fn set_zones(&mut self, from: &str, to: &str, link: Link) {
         let key = (self.zone_or_add(from), self.zone_or_add(to));
         self.between_zones.insert(key, link);
+    }
+
+    /// Makes all datagrams from one zone to another share a cable. `None` removes the limit.
+    pub fn set_trunk(&mut self, from: &str, to: &str, cable: Option<Cable>) {
+        let key = (self.zone_or_add(from), self.zone_or_add(to));
+        self.trunks.entry(key).or_default().cable = cable;
+    }
+
+    /// Makes a host receive through a cable. `None` removes the limit.
+    pub fn set_downlink(&mut self, host: HostId, cable: Option<Cable>) {
+        self.downlinks.entry(host).or_default().cable = cable;
+    }
+
+    /// Returns the time at which a packet of `len` bytes has passed the cables on its way, or `None` if a queue is full.
+    pub(super) fn pass_cables(&mut self, from: HostId, to: HostId, at: Instant, len: usize) -> Option<Instant> {
+        let zones = self.zone_of.get(from.index()).copied().zip(self.zone_of.get(to.index()).copied());
+        let trunk = zones.and_then(|zones| self.trunks.get_mut(&zones));
+        trunk.into_iter().chain(self.downlinks.get_mut(&to)).try_fold(at, |at, cable| cable.pass(at, len))
     }
 
     /// Cuts the link from one host to another. The opposite direction stays open.

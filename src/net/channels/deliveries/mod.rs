@@ -1,372 +1,380 @@
-//! Carries rumors from the event loops to the program. Rumors have queues of their own, so that a flood of them
-//! displaces no membership event.
+//! Carries rumors from the event loops to the subscribers of the program.
 //!
 //! ```text
-//!   first event loop -- Deliveries --> Queue --+--> Reader of this queue    (a `RumorReader`)
-//!                                              +--> Reader of all queues    (the `Handle`)
-//!   rumor loop -------- Deliveries --> Queue --+--> Reader of this queue
+//!   event loop -- Deliveries --+--> queue --> the node's own subscriptions: `Handle::next`, `RumorReader`
+//!                              +--> queue --> a `Subscriber`
 //! ```
-//! Each event loop has its own queue. If they shared one, its cache lines would move between their cores for each rumor,
-//! and two event loops would deliver no more than one.
+//! Each subscriber has a queue from each event loop, with only its topics. So no flood displaces another topic or an event,
+//! and no two event loops write the same memory.
 //!
-//! A reader that is too slow loses the newest rumors, and finds a marker in their place. A
-//! [reread](crate::net::Handle::reread) delivers retained rumors again. It pauses while more than half of the queue is
-//! in use, so it displaces no new rumor.
+//! A subscriber whose queue is high *holds* the streams that fill it: their publishers wait. One that does not catch up in
+//! time is *left behind*. It then loses the newest rumors whenever its queue is full, and finds a marker in their place.
 
 mod queue;
-mod record;
+mod reader;
+mod reread;
 
 use std::sync::Arc;
 
 use arrayvec::ArrayVec;
 
-use self::queue::Queue;
-use crate::config::Limits;
-use crate::net::lock_free::ring::Ring;
+use self::queue::{ITEM_MAX, Item, Marker, Outlet};
+use crate::context::deliveries::{Missed, Readers};
+use crate::events::Event;
 use crate::net::wakeups::doorbell::Doorbell;
+use crate::net::wakeups::readiness::Signal;
 use crate::node::Node;
-use crate::types::{Instant, RumorId};
+use crate::rumors::Order;
+use crate::rumors::delivery::Delivery;
+use crate::types::{Instant, Refusal, Span, Topic};
+use crate::wire::Batch;
 
-pub(crate) use self::queue::{Deliveries, Reader};
-pub(crate) use self::record::Marker;
+pub(crate) use self::queue::{Inbox, bytes_for, queue};
+pub(crate) use self::reader::Reader;
+pub(crate) use self::reread::Reread;
 
-/// Makes a queue for `capacity` deliveries, with payloads of at most `len_max` bytes.
-pub(crate) fn queue(capacity: usize, len_max: usize) -> (Deliveries, Reader) {
-    let queue = Arc::new(Queue::new(capacity, len_max));
-    let doorbell = Arc::new(Doorbell::default());
-    (Deliveries::new(Arc::clone(&queue), Arc::clone(&doorbell)), Reader::new([queue].into(), doorbell))
+/// The most subscribers of a node, besides its own subscriptions.
+pub(crate) const SUBSCRIBERS_MAX: usize = 256;
+/// At most this much of the patience passes between two rounds. More is a pause of the whole process.
+const TICK: Span = Span::millis(50);
+/// It is waited for again after this time at the earliest.
+const LEFT_BEHIND_MIN: Span = Span::secs(1);
+/// A reader that sleeps is woken at the latest when this many bytes have come.
+const WAKE_AFTER: u64 = 64 << 10;
+/// The most batches that are delivered after one input.
+const DELIVERED_MAX: usize = 256;
+
+/// Which rumors a subscriber gets.
+#[derive(Clone, Debug)]
+pub(crate) struct Selection {
+    /// Sorted, or `None` for all.
+    pub topics: Option<Arc<[Topic]>>,
+    pub order: Order,
+    pub wants_own: bool,
 }
 
-/// Returns one reader for the queues of several event loops. Call this before they run.
-pub(crate) fn reader_of_all<'a>(writers: impl Iterator<Item = &'a mut Deliveries>) -> Reader {
-    let doorbell = Arc::new(Doorbell::default());
-    Reader::new(writers.map(|writer| writer.add_reader(Arc::clone(&doorbell))).collect(), doorbell)
+impl Selection {
+    /// Returns the bits of the rumors that the subscriber gets, of those in `due`.
+    fn of(&self, batch: &Batch<'_>, due: u64) -> u64 {
+        match &self.topics {
+            Some(topics) if due != 0 => due & batch.contents.with_topics(|topic| topics.binary_search(&topic).is_ok()),
+            Some(_) | None => due,
+        }
+    }
+
+    /// Returns the topics as the node takes them: `None` stands for all.
+    fn subscriptions(&self) -> impl Iterator<Item = Option<Topic>> {
+        let named = self.topics.iter().flat_map(|topics| topics.iter().copied().map(Some));
+        named.chain(self.topics.is_none().then_some(None))
+    }
+
+    /// Tells the node that the subscriber no longer wants its first `count` topics.
+    fn withdraw(&self, node: &mut Node, count: usize) {
+        for topic in self.subscriptions().take(count) {
+            let _is_known = node.change_interest(topic, |interest| interest.subscribers[self.order as usize] -= 1);
+        }
+    }
 }
 
-/// Returns the number of bytes that [`queue()`] allocates for the deliveries.
-pub(crate) const fn memory_bytes(capacity: usize, len_max: usize) -> usize {
-    Ring::memory_bytes(capacity, len_max)
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Pace {
+    KeepsUp,
+    /// Its queue is high, and has been for the time `waited`.
+    Holds {
+        waited: Span,
+        looked_at: Instant,
+    },
+    /// It had taken `taken` bytes at the time `looked_at`.
+    LeftBehind {
+        since: Instant,
+        looked_at: Instant,
+        taken: u64,
+    },
 }
 
-/// The highest number of origins whose rumors can be delivered again at the same time.
-const ORIGINS_MAX: usize = 64;
-/// The highest number of rumors that one round of the event loop looks up, each by its sequence number.
-const LOOKUPS_PER_ROUND: usize = 256;
-
-/// The progress of delivering the retained rumors of one origin again.
-#[derive(Clone, Copy, Debug)]
-struct Cursor {
-    next: RumorId,
-    /// The sequence number of the last rumor that was found.
-    last: u64,
-    /// The number of sequence numbers in a row, up to the present one, for which no retained rumor was found.
-    absent: u64,
-}
-
-/// The origins whose retained rumors are being delivered again, one origin after the other. Each round of the event loop
-/// delivers a limited number of them.
+/// The event loop's side of one subscriber.
 #[derive(Debug)]
-pub(crate) struct Reread {
-    cursors: ArrayVec<Cursor, ORIGINS_MAX>,
-    /// If more sequence numbers in a row than this have no retained rumor, the search for further rumors of an origin
-    /// ends. The node cannot retain two rumors of an origin that are further apart.
-    absent_max: u64,
+pub(crate) struct Writer {
+    outlet: Outlet,
+    /// `None` for the node's own subscriptions.
+    selection: Option<Selection>,
+    /// The doorbell for the readers of this queue, and the one for the readers of all event loops.
+    doorbells: ArrayVec<Arc<Doorbell>, 2>,
+    /// Wakes a reader that sleeps on a file descriptor.
+    signal: Arc<Signal>,
+    /// The number of bytes that had been queued when the reader was last woken.
+    woken_at: u64,
+    pace: Pace,
 }
 
-impl Reread {
-    pub(crate) fn new(limits: &Limits) -> Self {
-        Self { cursors: ArrayVec::new_const(), absent_max: u64::from(limits.rumors) + u64::from(limits.rumor_window) }
+impl Writer {
+    pub(crate) fn new(
+        outlet: Outlet,
+        selection: Option<Selection>,
+        doorbell: Arc<Doorbell>,
+        signal: Arc<Signal>,
+    ) -> Self {
+        Self {
+            outlet,
+            selection,
+            doorbells: [doorbell].into_iter().collect(),
+            signal,
+            woken_at: 0,
+            pace: Pace::KeepsUp,
+        }
     }
 
-    /// Whether any rumors are still to be delivered again.
-    pub(crate) fn is_under_way(&self) -> bool {
-        !self.cursors.is_empty()
+    fn wanted(&self, batch: &Batch<'_>, readers: Readers) -> u64 {
+        match &self.selection {
+            None => readers.own,
+            Some(selection) if selection.order == Order::Arrival => selection.of(batch, readers.by_arrival),
+            Some(selection) => selection.of(batch, readers.by_origin),
+        }
     }
 
-    /// Begins to deliver the rumors of an origin again, from the id `from` on. Replaces an earlier request for the same
-    /// instance of the origin. Returns `false` if the rumors of too many origins are being delivered again already.
-    pub(crate) fn begin(&mut self, from: RumorId) -> bool {
-        debug_assert!(from.sequence > 0, "sequences begin at 1");
-        self.cursors.retain(|cursor| cursor.next.origin != from.origin || cursor.next.boot != from.boot);
-        self.cursors.try_push(Cursor { next: from, last: 0, absent: 0 }).is_ok()
+    const fn holds(&self) -> bool {
+        matches!(self.pace, Pace::Holds { .. })
     }
 
-    /// Continues to deliver old rumors again, one origin after the other, up to the limit for one round. Pauses while
-    /// more than half of the queue to the reader is in use. Returns the number of deliveries that were lost because the
-    /// reader is too slow.
-    pub(crate) fn go_on(&mut self, now: Instant, node: &Node, deliveries: &mut Deliveries) -> u64 {
-        let mut lost = 0;
-        for _ in 0..LOOKUPS_PER_ROUND {
-            let Some(cursor) = self.cursors.first_mut() else { break };
-            if !deliveries.may_reread() {
-                break;
-            }
-            match node.retained(now, cursor.next) {
-                Some((rumor, payload)) => {
-                    lost += deliveries.rumor(&rumor, Some(payload));
-                    (cursor.last, cursor.absent) = (cursor.next.sequence, 0);
-                }
-                None => cursor.absent += 1,
-            }
-            cursor.next.sequence = cursor.next.sequence.saturating_add(1);
-            if cursor.absent > self.absent_max {
-                lost += deliveries.marker(cursor.end());
-                self.cursors.remove(0);
-            }
+    /// Queues an item, and returns the number of deliveries that are lost.
+    fn put(&mut self, now: Instant, item: Item<'_>) -> u64 {
+        let lost = self.outlet.put(item);
+        if self.pace == Pace::KeepsUp && self.outlet.is_high() && !self.outlet.is_abandoned() {
+            self.pace = Pace::Holds { waited: Span::ZERO, looked_at: now };
+        }
+        if self.outlet.written - self.woken_at >= WAKE_AFTER {
+            self.wake();
         }
         lost
     }
+
+    /// Wakes the readers that sleep, if anything was queued since the last call.
+    fn wake(&mut self) {
+        if core::mem::replace(&mut self.woken_at, self.outlet.written) != self.outlet.written {
+            self.doorbells.iter().for_each(|doorbell| doorbell.notify());
+            self.signal.raise();
+        }
+    }
+
+    /// Decides whether the subscriber keeps up. Returns whether it is left behind from now on.
+    fn review(&mut self, now: Instant, patience: Span) -> bool {
+        let taken = || self.outlet.written - self.outlet.len() as u64;
+        let before = self.pace;
+        self.pace = match before {
+            Pace::KeepsUp => return false,
+            Pace::Holds { .. } if self.outlet.is_low() || self.outlet.is_abandoned() => Pace::KeepsUp,
+            Pace::Holds { waited, .. } if waited >= patience => {
+                Pace::LeftBehind { since: now, looked_at: now, taken: taken() }
+            }
+            Pace::Holds { waited, looked_at } => {
+                Pace::Holds { waited: waited + now.since(looked_at).min(TICK), looked_at: now }
+            }
+            Pace::LeftBehind { looked_at, .. } if now.since(looked_at) < patience => before,
+            Pace::LeftBehind { since, looked_at, taken: taken_before } => {
+                let queues_taken = ((taken() - taken_before) / self.outlet.capacity() as u64) as u32;
+                let keeps_up = !self.outlet.is_high() || patience * queues_taken >= now.since(looked_at);
+                if keeps_up && now.since(since) >= LEFT_BEHIND_MIN {
+                    Pace::KeepsUp
+                } else {
+                    Pace::LeftBehind { since, looked_at: now, taken: taken() }
+                }
+            }
+        };
+        matches!((before, self.pace), (Pace::Holds { .. }, Pace::LeftBehind { .. }))
+    }
 }
 
-impl Cursor {
-    const fn end(&self) -> Marker {
-        let RumorId { origin, boot, .. } = self.next;
-        Marker::Reread { origin, boot, to: self.last }
+impl Drop for Writer {
+    fn drop(&mut self) {
+        self.outlet.end();
+        self.doorbells.iter().for_each(|doorbell| doorbell.notify_all());
+        self.signal.raise();
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use core::time::Duration;
+/// What the subscribers have lost since the event loop last asked.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Losses {
+    pub rumors: u64,
+    pub left_behind: u64,
+}
 
-    use super::*;
-    use crate::events::RumorRef;
-    use crate::net::wakeups::doorbell::Source;
-    use crate::net::wakeups::mailbox::NoItem;
-    use crate::net::{Delivery, Rumor};
-    use crate::types::{Class, NodeId, Span, Topic};
+/// The subscribers of one event loop.
+#[derive(Debug)]
+pub(crate) struct Deliveries {
+    /// The first one is for the node's own subscriptions.
+    writers: Vec<Writer>,
+    /// The memory in which an item is put together.
+    room: Box<[u8]>,
+    /// Whether the node holds any stream.
+    holds_streams: bool,
+    /// Whether the next delivery waits in the node, because the queue of a subscriber that keeps up is full.
+    is_paused: bool,
+    /// A subscriber is left behind if its queue stays high for this long.
+    patience: Span,
+    pub losses: Losses,
+}
 
-    fn rumor(sequence: u64) -> RumorRef {
-        RumorRef {
-            id: RumorId { origin: NodeId::from_u64(1), boot: 2, sequence },
-            topic: Topic::from_u64(3),
-            class: Class::Normal,
-            age: Span::micros(4),
-            hops: 5,
-            len: 1,
-            index: 0,
+impl Deliveries {
+    pub(crate) fn new(own: Writer, patience: Span) -> Self {
+        let mut writers = Vec::with_capacity(1 + SUBSCRIBERS_MAX);
+        writers.push(own);
+        Self {
+            writers,
+            room: vec![0; ITEM_MAX].into(),
+            holds_streams: false,
+            is_paused: false,
+            patience,
+            losses: Losses::default(),
         }
     }
 
-    fn try_next(reader: &Reader) -> Option<Delivery> {
-        reader.try_read(&mut Vec::new()).ok()
+    /// Returns the number of bytes that this and the queue for the node's own subscriptions allocate.
+    pub(crate) const fn memory_bytes(rumors: usize, limits: &crate::config::Limits) -> usize {
+        (1 + SUBSCRIBERS_MAX) * size_of::<Writer>() + ITEM_MAX + queue::memory_bytes(bytes_for(rumors, limits), limits)
     }
 
-    fn sequences(reader: &Reader) -> Vec<Result<u64, u64>> {
-        let read = core::iter::from_fn(|| try_next(reader));
-        read.map(|delivery| match delivery {
-            Delivery::Rumor(rumor) => {
-                assert_eq!(rumor.payload, [rumor.id.sequence as u8]);
-                Ok(rumor.id.sequence)
+    /// Makes the queue for the node's own subscriptions also wake those who read the queues of all event loops.
+    pub(crate) fn share_with(&mut self, doorbell: Arc<Doorbell>, signal: Arc<Signal>) {
+        self.writers[0].doorbells.push(doorbell);
+        self.writers[0].signal = signal;
+    }
+
+    /// Takes a subscriber out of `writer`, and subscribes the node to its topics. It stays there if there is no room.
+    pub(crate) fn add(&mut self, node: &mut Node, writer: &mut Option<Writer>) -> Result<(), Refusal> {
+        let Some(selection) = writer.as_ref().and_then(|writer| writer.selection.as_ref()) else { return Ok(()) };
+        if self.writers.len() == self.writers.capacity() {
+            return Err(Refusal::TooManySubscribers { max: SUBSCRIBERS_MAX as u32 });
+        }
+        for (nth, topic) in selection.subscriptions().enumerate() {
+            let added = node.change_interest(topic, |interest| interest.subscribers[selection.order as usize] += 1);
+            added.inspect_err(|_| selection.withdraw(node, nth))?;
+        }
+        self.writers.extend(writer.take());
+        Ok(())
+    }
+
+    /// Removes a subscriber that has been dropped, if there is one. The caller frees it, since an event loop frees nothing.
+    pub(crate) fn take_dropped(&mut self, node: &mut Node) -> Option<Writer> {
+        let at = self.writers.iter().skip(1).position(|writer| writer.outlet.is_abandoned())?;
+        let writer = self.writers.swap_remove(1 + at);
+        writer.selection.iter().for_each(|selection| selection.withdraw(node, usize::MAX));
+        Some(writer)
+    }
+
+    /// Takes some of the deliveries that wait in the node. With `waits`, it stops at one for which a subscriber that keeps up
+    /// has no room. Passes each report of lost rumors to `log` too. Returns whether it could take more at once.
+    pub(crate) fn take_from(
+        &mut self,
+        now: Instant,
+        node: &mut Node,
+        waits: bool,
+        mut log: impl FnMut(&Event),
+    ) -> bool {
+        self.is_paused = false;
+        for _ in 0..DELIVERED_MAX {
+            if let Some(missed) = node.take_missed() {
+                self.note_missed(missed);
+                continue;
             }
-            Delivery::Resync { lost } => Err(lost),
-            Delivery::Lost { .. } | Delivery::Reread { .. } => panic!("{delivery:?}"),
-        })
-        .collect()
-    }
-
-    #[test]
-    fn losses_are_reported_after_the_end() {
-        let (mut writer, reader) = queue(2, 8);
-        (0..5).for_each(|n| _ = writer.rumor(&rumor(n), Some(&[n as u8])));
-        drop(writer);
-        assert_eq!(sequences(&reader), [Ok(0), Ok(1), Err(3)]);
-    }
-
-    #[test]
-    fn a_full_queue_drops_newer_rumors() {
-        let (mut writer, reader) = queue(4, 8);
-        let lost: u64 = (0..10).map(|n| writer.rumor(&rumor(n), Some(&[n as u8]))).sum();
-        assert_eq!(lost, 6);
-        assert!(!writer.report_lost_items(), "no room for the marker yet");
-        assert_eq!(sequences(&reader), [Ok(0), Ok(1), Ok(2), Ok(3)]);
-        assert_eq!(writer.rumor(&rumor(10), Some(&[10])), 0);
-        assert_eq!(writer.rumor(&rumor(11), None), 1, "retained no more");
-        assert_eq!(sequences(&reader), [Err(6), Ok(10)]);
-        assert!(writer.report_lost_items());
-        assert_eq!(sequences(&reader), [Err(1)]);
-        // All slots are free again.
-        for n in 0..20 {
-            assert_eq!(writer.rumor(&rumor(n), Some(&[n as u8])), 0);
-            assert_eq!(sequences(&reader), [Ok(n)]);
-        }
-    }
-
-    #[test]
-    fn a_payload_takes_the_memory_of_the_last_one() {
-        let (mut writer, reader) = queue(4, 8);
-        let mut spare = Vec::with_capacity(8);
-        let memory = spare.as_ptr();
-        for n in 1..4 {
-            writer.rumor(&rumor(n), Some(&vec![n as u8; n as usize]));
-            let Ok(Delivery::Rumor(read)) = reader.try_read(&mut spare) else { panic!("a rumor waits") };
-            assert_eq!((read.payload.as_ptr(), &read.payload), (memory, &vec![n as u8; n as usize]));
-            spare = read.payload;
-        }
-    }
-
-    #[test]
-    fn dropped_loss_reports_still_count() {
-        let (mut writer, reader) = queue(2, 8);
-        let lost = Marker::Lost { origin: NodeId::from_u64(1), boot: 2, from: 11, to: 20 };
-        assert_eq!((writer.marker(lost), writer.rumor(&rumor(1), Some(&[1]))), (0, 0));
-        assert_eq!(
-            (writer.marker(lost), writer.marker(lost)),
-            (10, 10),
-            "the queue is full, and then a count is pending"
-        );
-        assert!(try_next(&reader).is_some());
-        assert!(writer.report_lost_items());
-        assert_eq!(sequences(&reader), [Ok(1), Err(20)]);
-    }
-
-    #[test]
-    fn resync_includes_losses_of_the_node() {
-        let (mut writer, reader) = queue(4, 8);
-        assert_eq!(writer.marker(Marker::Resync { lost: 3 }), 3);
-        assert_eq!(writer.rumor(&rumor(1), Some(&[1])), 0);
-        assert_eq!(sequences(&reader), [Err(3), Ok(1)]);
-    }
-
-    #[test]
-    fn rereads_pause_above_half_full() {
-        let (mut writer, reader) = queue(4, 8);
-        for n in 0..3 {
-            assert!(writer.may_reread() && !reader.lets_reread());
-            writer.rumor(&rumor(n), Some(&[n as u8]));
-        }
-        assert!(!writer.may_reread(), "three of four wait");
-        assert!(!reader.lets_reread());
-        assert!(try_next(&reader).is_some() && reader.lets_reread() && !reader.lets_reread(), "once");
-        assert!(writer.may_reread());
-    }
-
-    #[test]
-    fn without_a_reader_nothing_is_lost() {
-        let (mut writer, reader) = queue(4, 8);
-        drop(reader);
-        assert_eq!((0..9).map(|n| writer.rumor(&rumor(n), Some(&[1]))).sum::<u64>(), 0);
-    }
-
-    #[test]
-    fn every_field_reaches_the_reader() {
-        let (mut writer, reader) = queue(8, 8);
-        let (origin, boot) = (NodeId::from_u64(u64::MAX - 1), u32::MAX - 2);
-        for class in Class::ALL.iter().copied() {
-            let (id, topic) = (RumorId { origin, boot, sequence: u64::MAX - 3 }, Topic::from_u64(u64::MAX - 4));
-            writer
-                .rumor(&RumorRef { id, topic, class, age: Span::nanos(u64::MAX), hops: 254, ..rumor(0) }, Some(b"abc"));
-            let rumor =
-                Rumor { id, topic, class, age: Duration::from_nanos(u64::MAX), hops: 254, payload: b"abc".into() };
-            assert_eq!(try_next(&reader), Some(Delivery::Rumor(rumor)));
-        }
-        writer.marker(Marker::Lost { origin, boot, from: 5, to: u64::MAX });
-        writer.marker(Marker::Reread { origin, boot, to: 6 });
-        assert_eq!(try_next(&reader), Some(Delivery::Lost { origin, boot, from: 5, to: u64::MAX }));
-        assert_eq!(try_next(&reader), Some(Delivery::Reread { origin, boot, to: 6 }));
-    }
-
-    #[test]
-    fn readers_are_woken_once_for_many_rumors() {
-        for (capacity, due_after) in [(2, 1), (16, 4), (1_024, 256), (1 << 16, 256)] {
-            let (mut writer, reader) = queue(capacity, 8);
-            let is_woken = reader.doorbell().pretend_to_sleep();
-            for n in 0..due_after {
-                assert!(!is_woken(), "{n} of {capacity}");
-                writer.rumor(&rumor(n), Some(&[n as u8]));
-            }
-            assert!(is_woken(), "{capacity}");
-        }
-    }
-
-    #[test]
-    #[cfg(unix)]
-    fn a_reader_of_the_descriptor_is_woken_as_early_as_others() {
-        let (mut writer, _reader) = queue(16, 8);
-        let signal = Arc::new(crate::net::wakeups::readiness::Signal::default());
-        signal.open().expect("a pipe");
-        writer.set_signal(&signal);
-        // `lower` returns whether the signal was raised.
-        assert!(signal.lower());
-        let raised_by = |n| {
-            writer.rumor(&rumor(n), Some(&[n as u8]));
-            signal.lower()
-        };
-        assert_eq!([1, 2, 3, 4, 5].map(raised_by), [false, false, false, true, false]);
-        writer.wake_readers();
-        assert!(signal.lower());
-    }
-
-    #[test]
-    fn the_doorbell_rings_until_all_is_read() {
-        let (mut writer, reader) = queue(4, 8);
-        writer.rumor(&rumor(1), Some(&[1]));
-        writer.rumor(&rumor(2), Some(&[2]));
-        writer.wake_readers();
-        // Returns the result of a reader, and whether it has woken another one that sleeps.
-        let read = || {
-            let is_woken = reader.doorbell().pretend_to_sleep();
-            let has_read = reader.sleep_for_next(Duration::from_millis(1), &mut Vec::new()).is_some();
-            let result = (has_read, is_woken());
-            reader.doorbell().notify();
-            result
-        };
-        assert_eq!([read(), read(), read()], [(true, true), (true, false), (false, false)]);
-        drop(writer);
-        assert_eq!([read(), read()], [(false, true); 2], "all readers learn of the end");
-    }
-
-    #[test]
-    fn a_busy_event_loop_does_not_starve_the_others() {
-        let [(mut busy, _), (mut quiet, _)] = [(); 2].map(|()| queue(1_000, 8));
-        let all = reader_of_all([&mut busy, &mut quiet].into_iter());
-        (0..1_000).for_each(|n| assert_eq!(busy.rumor(&rumor(n), Some(&[n as u8])), 0));
-        quiet.rumor(&rumor(1_000), Some(&[1_000_u64 as u8]));
-        let mut read = sequences(&all);
-        assert_eq!(read.remove(queue::TURN_LEN), Ok(1_000));
-        assert_eq!(read, (0..1_000).map(Ok).collect::<Vec<_>>());
-    }
-
-    #[test]
-    fn the_end_comes_after_the_last_delivery_of_the_last_event_loop() {
-        let [(mut first, of_first), (mut second, _)] = [(); 2].map(|()| queue(4, 8));
-        let all = reader_of_all([&mut first, &mut second].into_iter());
-        let error = |reader: &Reader| reader.try_read(&mut Vec::new()).err();
-        drop(first);
-        assert_eq!((error(&of_first), error(&all)), (Some(NoItem::Ended), Some(NoItem::Empty)));
-        second.rumor(&rumor(1), Some(&[1]));
-        drop(second);
-        assert_eq!((error(&all), error(&all)), (None, Some(NoItem::Ended)));
-        assert_eq!(all.next(Duration::MAX, &mut Vec::new()), None);
-    }
-
-    /// A reader that misses a wake-up sleeps until its time limit, and the writer fails before that.
-    #[test]
-    fn sleeping_readers_get_each_rumor_once() {
-        const WITHIN: Duration = Duration::from_secs(120);
-        let rumors: u64 = if cfg!(miri) { 30 } else { 3_000 };
-        let [(mut first, of_first), (mut second, _)] = [(); 2].map(|()| queue(4, 8));
-        let all = reader_of_all([&mut first, &mut second].into_iter());
-        let (report, reports) = std::sync::mpsc::channel();
-        std::thread::scope(|scope| {
-            for reader in [&all, &all, &of_first] {
-                let report = report.clone();
-                scope.spawn(move || {
-                    while let Some(Delivery::Rumor(rumor)) = reader.sleep_for_next(WITHIN * 2, &mut Vec::new()) {
-                        report.send(rumor.id.sequence).expect("the test waits");
+            let held = match node.next_delivery() {
+                None => return false,
+                Some(Delivery::Lost { origin, boot, from, to }) => {
+                    self.is_paused = waits && self.writers.iter().any(|it| it.holds() && !it.outlet.has_room(0));
+                    if !self.is_paused {
+                        log(&Event::RumorsLost { origin, boot, from, to });
+                        self.mark_all(now, Marker::Lost { origin, boot, from, to });
                     }
-                });
+                    None
+                }
+                Some(Delivery::Rumors { batch, age, readers }) => {
+                    let lacks_room = |it: &Writer| it.holds() && !it.outlet.has_room(batch.wire_len());
+                    self.is_paused =
+                        waits && self.writers.iter().any(|it| lacks_room(it) && it.wanted(&batch, readers) != 0);
+                    let is_held =
+                        !self.is_paused && self.put(now, &batch, age, |writer| writer.wanted(&batch, readers));
+                    is_held.then_some((batch.id.origin, batch.id.boot))
+                }
+            };
+            if self.is_paused || held.is_some() {
+                node.hold_streams(held);
+                self.holds_streams = true;
             }
-            let mut writers = [first, second];
-            for n in (0..rumors).step_by(3) {
-                let writer = &mut writers[n as usize % 2];
-                (n..n + 3).for_each(|n| assert_eq!(writer.rumor(&rumor(n), Some(&[0])), 0));
-                writer.wake_readers();
-                let mut read = [(); 3].map(|()| reports.recv_timeout(WITHIN).expect("a reader was woken"));
-                read.sort_unstable();
-                assert_eq!(read, [n, n + 1, n + 2]);
+            if self.is_paused {
+                return false;
             }
+            node.finish_delivery();
+        }
+        true
+    }
+
+    /// Queues the rumors of a batch that each subscriber wants. Returns whether one of those holds the stream.
+    fn put(&mut self, now: Instant, batch: &Batch<'_>, age: Span, wanted: impl Fn(&Writer) -> u64) -> bool {
+        let mut is_held = false;
+        for writer in &mut self.writers {
+            if let wanted @ 1.. = wanted(writer) {
+                self.losses.rumors += writer.put(now, Item::of_rumors(&mut self.room, batch, age, wanted));
+                is_held |= writer.holds();
+            }
+        }
+        is_held
+    }
+
+    fn mark_all(&mut self, now: Instant, marker: Marker) {
+        let item = Item::of_marker(&mut self.room, marker);
+        self.losses.rumors += self.writers.iter_mut().map(|writer| writer.put(now, item)).sum::<u64>();
+    }
+
+    fn note_missed(&mut self, missed: Missed) {
+        for writer in &mut self.writers {
+            self.losses.rumors +=
+                writer.outlet.lose(if writer.selection.is_none() { missed.own } else { missed.others });
+        }
+    }
+
+    /// Whether the subscribers that get this node's own rumors can take another batch.
+    pub(crate) fn takes_own(&self) -> bool {
+        !self.writers.iter().any(|it| it.holds() && it.selection.as_ref().is_some_and(|selection| selection.wants_own))
+    }
+
+    /// Delivers a batch that this node has just published.
+    pub(crate) fn put_own(&mut self, now: Instant, batch: &Batch<'_>) {
+        self.put(now, batch, Span::ZERO, |writer| match &writer.selection {
+            Some(selection) if selection.wants_own => selection.of(batch, batch.contents.all()),
+            Some(_) | None => 0,
         });
-        assert!(reports.try_recv().is_err());
+    }
+
+    /// Wakes the readers that sleep, if they have got anything. The event loop calls this once for each batch of datagrams.
+    /// If a reader were woken for each rumor, and shared a core with the loop, most of the time would go into switches.
+    pub(crate) fn wake_readers(&mut self) {
+        self.writers.iter_mut().for_each(Writer::wake);
+    }
+
+    /// Decides which subscribers keep up, lets the streams go on if none needs a pause, and reports losses. Returns whether
+    /// the node may have more to send or to deliver because of that.
+    pub(crate) fn review(&mut self, now: Instant, node: &mut Node) -> bool {
+        let mut has_changed = false;
+        for writer in &mut self.writers {
+            let held = writer.holds();
+            self.losses.left_behind += u64::from(writer.review(now, self.patience));
+            has_changed |= held && !writer.holds();
+            writer.outlet.report_losses();
+        }
+        if self.holds_streams && !self.writers.iter().any(Writer::holds) {
+            self.holds_streams = false;
+            node.release_streams(now);
+            return true;
+        }
+        has_changed
+    }
+
+    /// Returns the time of the next [review](Self::review), unless a reader wakes the event loop earlier.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        let due = |writer: &Writer| match writer.pace {
+            Pace::Holds { waited, looked_at } => Some(looked_at + self.patience.saturating_sub(waited).min(TICK)),
+            Pace::KeepsUp | Pace::LeftBehind { .. } => None,
+        };
+        self.writers.iter().filter_map(due).min()
     }
 }

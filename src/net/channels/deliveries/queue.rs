@@ -1,277 +1,337 @@
-//! The queue of deliveries of one event loop: its memory, the loop's side of it, and the program's side.
+//! The queue from one event loop to one subscriber. It holds whole batches, so the two threads meet once for each.
+//!
+//! It consists of two rings of bytes. The *near* one is small enough to stay in the cache. The *far* one takes over when that
+//! is full, until the reader has emptied both. So its memory becomes resident only if a reader falls far behind.
 
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
+use core::sync::atomic::{AtomicBool, AtomicU64, fence};
 use core::time::Duration;
 use std::sync::Arc;
 
-use arrayvec::ArrayVec;
+use rtrb::{Consumer, Producer, RingBuffer};
+use zerocopy::{FromBytes, FromZeros, Immutable, IntoBytes};
 
-use super::record::{self, Marker};
-use crate::RumorRef;
-use crate::net::lock_free::atomic::{AtomicBool, AtomicU64, AtomicUsize};
-use crate::net::lock_free::ring::{Cursor, Record, Ring};
-use crate::net::values::Delivery;
-use crate::net::wakeups::doorbell::{Doorbell, Source};
-use crate::net::wakeups::mailbox::{NoItem, sleep_for_item};
-use crate::net::wakeups::reader_backoff;
-use crate::net::wakeups::readiness::Signal;
+use crate::config::Limits;
+use crate::net::values::{Delivery, Rumor};
+use crate::net::wakeups::loop_waker::WakeHandle;
+use crate::net::wakeups::mailbox::NoItem;
+use crate::rumors::publish::payload_max;
+use crate::types::{Class, NodeId, RumorId, Span, Topic};
+use crate::wire::{BODY_ON_EVERY_PATH, Batch, Contents, MAX_MAX_DATAGRAM, rumor_len, write_rumor};
 
-/// The memory through which one event loop passes deliveries to its readers.
+const NEAR_MAX: usize = 1 << 20;
+/// A queue with more bytes than this is *high*, unless it is short.
+const HIGH: usize = NEAR_MAX / 2;
+/// The length of the longest item: a batch that fills a datagram, and whose first wanted rumor has got a topic.
+pub(super) const ITEM_MAX: usize = size_of::<Head>() + rumor_len(true, MAX_MAX_DATAGRAM);
+
+const RUMORS: u8 = 0;
+const LOST: u8 = 1;
+const RESYNC: u8 = 2;
+const REREAD: u8 = 3;
+
+/// The beginning of an item. The wanted rumors of a batch follow it, in the form of the wire.
+#[derive(FromBytes, IntoBytes, Immutable, Clone, Copy, Debug)]
+#[repr(C)]
+struct Head {
+    origin: u64,
+    /// The first sequence number, or the number of lost deliveries.
+    first: u64,
+    /// A bit for each rumor of the batch that follows, or the last sequence number.
+    which: u64,
+    topic: u64,
+    age_ns: u64,
+    boot: u32,
+    len: u16,
+    /// The kind of the item, and for rumors their class in the upper half.
+    kind: u8,
+    hops: u8,
+}
+
+/// A report that rumors were lost, or that all requested ones were delivered again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Marker {
+    Lost { origin: NodeId, boot: u32, from: u64, to: u64 },
+    Resync { lost: u64 },
+    Reread { origin: NodeId, boot: u32, to: u64 },
+}
+
+/// An item in the form of the queue.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Item<'a> {
+    pub bytes: &'a [u8],
+    /// How many lost deliveries to count if it finds no room. A report of lost rumors counts once for each of them.
+    pub weight: u64,
+}
+
+impl<'a> Item<'a> {
+    /// Writes the rumors of a batch that have a bit in `wanted`.
+    pub fn of_rumors(room: &'a mut [u8], batch: &Batch<'_>, age: Span, wanted: u64) -> Self {
+        let (head, rest) = room.split_at_mut(size_of::<Head>());
+        let (contents, mut len) = (batch.contents, 0);
+        if wanted == contents.all() {
+            len = contents.bytes.len();
+            rest[..len].copy_from_slice(contents.bytes);
+        } else {
+            let mut before = contents.topic;
+            for (_, (topic, payload)) in contents.enumerate().filter(|(nth, _)| wanted >> nth & 1 == 1) {
+                len += write_rumor(&mut rest[len..], Some(topic).filter(|topic| *topic != before), payload);
+                before = topic;
+            }
+        }
+        let fields = Head {
+            origin: batch.id.origin.as_u64(),
+            first: batch.id.sequence,
+            which: wanted,
+            topic: contents.topic.as_u64(),
+            age_ns: age.as_nanos(),
+            boot: batch.id.boot,
+            len: len as u16,
+            kind: RUMORS | (batch.class as u8) << 4,
+            hops: batch.hops,
+        };
+        head.copy_from_slice(fields.as_bytes());
+        Self { bytes: &room[..size_of::<Head>() + len], weight: wanted.count_ones().into() }
+    }
+
+    pub fn of_marker(room: &'a mut [u8], marker: Marker) -> Self {
+        let blank = Head::new_zeroed();
+        let (head, weight) = match marker {
+            Marker::Lost { origin, boot, from, to } => {
+                (Head { kind: LOST, origin: origin.as_u64(), boot, first: from, which: to, ..blank }, to - from + 1)
+            }
+            Marker::Resync { lost } => (Head { kind: RESYNC, first: lost, ..blank }, lost),
+            Marker::Reread { origin, boot, to } => {
+                (Head { kind: REREAD, origin: origin.as_u64(), boot, which: to, ..blank }, 1)
+            }
+        };
+        let bytes = &mut room[..size_of::<Head>()];
+        bytes.copy_from_slice(head.as_bytes());
+        Self { bytes, weight }
+    }
+}
+
+/// Returns the size of a queue for `rumors` rumors of the greatest length.
+pub(crate) const fn bytes_for(rumors: usize, limits: &Limits) -> usize {
+    rumors * (size_of::<Head>() + rumor_len(false, payload_max(limits)))
+}
+
+/// Returns the sizes of the two rings of a queue of about `bytes` bytes. Each that is used has room for two batches.
+const fn ring_sizes(bytes: usize, limits: &Limits) -> [usize; 2] {
+    let longest = if payload_max(limits) > BODY_ON_EVERY_PATH { payload_max(limits) } else { BODY_ON_EVERY_PATH };
+    let least = 2 * (size_of::<Head>() + rumor_len(true, longest));
+    if bytes >= 2 * NEAR_MAX {
+        [NEAR_MAX, bytes - NEAR_MAX + least]
+    } else {
+        [if bytes < least { least } else { bytes }, 0]
+    }
+}
+
+/// Returns the number of bytes that [`queue`] allocates.
+pub(crate) const fn memory_bytes(bytes: usize, limits: &Limits) -> usize {
+    let [near, far] = ring_sizes(bytes, limits);
+    near + far + ITEM_MAX
+}
+
+/// The memory that both ends have, besides the rings.
 #[derive(Debug)]
-pub(super) struct Queue {
-    ring: Ring,
-    /// Whether the event loop has ended.
-    is_closed: AtomicBool,
+struct Common {
+    has_ended: AtomicBool,
     /// The number of lost deliveries for whose marker there was no room when the event loop ended.
     lost_at_end: AtomicU64,
-    /// Whether the event loop has paused delivering retained rumors, because too many deliveries wait. When the reader
-    /// has read enough of them, it has to wake the event loop.
-    is_reread_paused: AtomicBool,
+    /// Whether the event loop wants to be woken when the queue is low.
+    is_awaited: AtomicBool,
+    waker: WakeHandle,
+    /// A queue with at most this many bytes is *low*.
+    low: usize,
 }
 
-impl Queue {
-    /// Makes room for `capacity` deliveries, with payloads of at most `len_max` bytes.
-    pub(super) fn new(capacity: usize, len_max: usize) -> Self {
-        Self {
-            ring: Ring::new(capacity, len_max),
-            is_closed: AtomicBool::new(false),
-            lost_at_end: AtomicU64::new(0),
-            is_reread_paused: AtomicBool::new(false),
-        }
-    }
-
-    /// Whether at most half of the queue is in use. Only then does the event loop go on delivering old rumors again.
-    fn is_half_empty(&self) -> bool {
-        self.ring.len() <= self.ring.capacity() / 2
-    }
+/// Makes a queue of about `bytes` bytes. `waker` wakes its event loop.
+pub(crate) fn queue(bytes: usize, limits: &Limits, waker: WakeHandle) -> (Outlet, Inbox) {
+    let sizes = ring_sizes(bytes, limits);
+    let [(near_in, near), (far_in, far)] = sizes.map(RingBuffer::new);
+    let (has_ended, lost_at_end, is_awaited) = Default::default();
+    let common = Arc::new(Common { has_ended, lost_at_end, is_awaited, waker, low: HIGH.min(sizes[0] / 2) / 2 });
+    let outlet =
+        Outlet { near: near_in, far: far_in, uses_far: false, common: Arc::clone(&common), lost: 0, written: 0 };
+    let (head, item) = (Head::new_zeroed(), vec![0; ITEM_MAX].into());
+    (outlet, Inbox { near, far, common, head, is_unread: false, item, offset: 0 })
 }
 
-/// Sleeping readers are woken at the latest after this many deliveries, or when a quarter of the queue is filled.
-const WAKE_AFTER_MAX: usize = 256;
-
-/// Writes the deliveries of one event loop.
-///
-/// A reader that is awake finds each delivery at once. One that sleeps waits for [`Deliveries::wake_readers`]. The
-/// event loop calls that once for each batch of datagrams. If the reader were woken for each rumor, and shared a core
-/// with the event loop, most of the time would go into switches between the two threads.
+/// The event loop's end of a queue.
 #[derive(Debug)]
-pub(crate) struct Deliveries {
-    queue: Arc<Queue>,
-    cursor: Cursor,
-    /// The doorbell for the readers of this queue, and the one for the readers of all queues of the node.
-    doorbells: ArrayVec<Arc<Doorbell>, 2>,
-    /// Wakes a reader that sleeps on the node's file descriptor.
-    signal: Option<Arc<Signal>>,
-    /// The number of deliveries since the readers were last woken.
-    since_wake: usize,
-    /// The number of deliveries after which the readers must be woken.
-    wake_after: usize,
+pub(crate) struct Outlet {
+    near: Producer<u8>,
+    far: Producer<u8>,
+    uses_far: bool,
+    common: Arc<Common>,
     /// The number of lost deliveries that the reader has not been told of yet.
     lost: u64,
+    /// The number of bytes that were ever queued.
+    pub(super) written: u64,
 }
 
-impl Deliveries {
-    pub(super) fn new(queue: Arc<Queue>, doorbell: Arc<Doorbell>) -> Self {
-        let wake_after = (queue.ring.capacity() / 4).clamp(1, WAKE_AFTER_MAX);
-        let doorbells = [doorbell].into_iter().collect();
-        Self { queue, cursor: Cursor::default(), doorbells, signal: None, since_wake: 0, wake_after, lost: 0 }
+impl Outlet {
+    pub(super) fn capacity(&self) -> usize {
+        self.near.buffer().capacity() + self.far.buffer().capacity()
     }
 
-    /// Makes the writer raise this signal whenever it wakes the readers.
-    pub(crate) fn set_signal(&mut self, signal: &Arc<Signal>) {
-        self.signal = Some(Arc::clone(signal));
+    /// Returns the number of bytes that wait.
+    pub(super) fn len(&self) -> usize {
+        self.capacity() - self.near.slots() - self.far.slots()
     }
 
-    /// Returns the queue for a second reader, which sleeps at `doorbell`.
-    pub(super) fn add_reader(&mut self, doorbell: Arc<Doorbell>) -> Arc<Queue> {
-        self.doorbells.push(doorbell);
-        Arc::clone(&self.queue)
+    /// Whether the publishers should pause for the reader.
+    pub(super) fn is_high(&self) -> bool {
+        let at_most = self.capacity() - self.near.cached_slots() - self.far.cached_slots();
+        at_most > 2 * self.common.low && self.len() > 2 * self.common.low
     }
 
-    /// Delivers a rumor. A rumor that is no longer retained has no payload and is lost. Returns the number of
-    /// deliveries lost.
-    pub(crate) fn rumor(&mut self, rumor: &RumorRef, payload: Option<&[u8]>) -> u64 {
-        let is_queued =
-            payload.is_some_and(|payload| self.report_lost_items() && self.push(record::of_rumor(rumor), payload));
-        if is_queued { 0 } else { self.lose(1) }
-    }
-
-    /// Queues a report for the reader, for example that rumors were lost. Returns the number of deliveries lost.
-    pub(crate) fn marker(&mut self, marker: Marker) -> u64 {
-        if let Marker::Resync { lost } = marker {
-            return self.lose(lost);
+    /// Whether the reader has nearly caught up. If not, it wakes the event loop when it has.
+    pub(super) fn is_low(&self) -> bool {
+        self.len() <= self.common.low || {
+            self.common.is_awaited.store(true, SeqCst);
+            // The reader takes an item before it looks at the flag, so one of the two sees what the other has done.
+            fence(SeqCst);
+            self.len() <= self.common.low
         }
-        let is_queued = self.report_lost_items() && self.push(record::of_marker(marker), &[]);
-        if is_queued { 0 } else { self.lose(marker.stands_for()) }
     }
 
-    /// Queues a marker with the number of lost deliveries, if there were any. Returns `false` if the queue has no room
-    /// for the marker yet.
-    pub(crate) fn report_lost_items(&mut self) -> bool {
-        if self.lost > 0 && self.push(record::of_marker(Marker::Resync { lost: self.lost }), &[]) {
-            self.lost = 0;
+    /// Whether the reader has been dropped.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.near.is_abandoned()
+    }
+
+    /// Whether an item of `len` bytes, and the report of earlier losses, fit now.
+    pub(super) fn has_room(&self, len: usize) -> bool {
+        let len = len + size_of::<Head>();
+        let fits = |ring: &Producer<u8>| ring.cached_slots() >= len || ring.slots() >= len;
+        !self.uses_far && fits(&self.near) || fits(&self.far)
+    }
+
+    /// Queues an item. Returns the number of deliveries that are lost, because there is no room.
+    pub(super) fn put(&mut self, item: Item<'_>) -> u64 {
+        if self.report_losses() && self.push(item.bytes) { 0 } else { self.lose(item.weight) }
+    }
+
+    /// Notes that `count` deliveries are lost, and returns that number. If no reader is left, nothing counts as lost.
+    pub(super) fn lose(&mut self, count: u64) -> u64 {
+        let lost = if self.is_abandoned() { 0 } else { count };
+        self.lost = self.lost.saturating_add(lost);
+        lost
+    }
+
+    /// Queues a marker with the number of lost deliveries, if there were any. Returns `false` if it has to wait.
+    ///
+    /// It waits until there is room for more than itself. Otherwise a slow reader would get mostly markers.
+    pub(super) fn report_losses(&mut self) -> bool {
+        if self.lost > 0 && (self.has_room(self.common.low) || self.is_low()) {
+            let mut room = [0; size_of::<Head>()];
+            if self.push(Item::of_marker(&mut room, Marker::Resync { lost: self.lost }).bytes) {
+                self.lost = 0;
+            }
         }
         self.lost == 0
     }
 
-    /// Wakes the readers that sleep, if anything was delivered since the last call.
-    pub(crate) fn wake_readers(&mut self) {
-        if core::mem::take(&mut self.since_wake) > 0 {
-            self.doorbells.iter().for_each(|doorbell| doorbell.notify());
-            if let Some(signal) = &self.signal {
-                signal.raise();
+    fn push(&mut self, bytes: &[u8]) -> bool {
+        self.uses_far = self.uses_far && self.far.slots() < self.far.buffer().capacity();
+        if self.uses_far || self.near.push_entire_slice(bytes).is_err() {
+            if self.far.push_entire_slice(bytes).is_err() {
+                return false;
             }
+            self.uses_far = true;
         }
+        self.written += bytes.len() as u64;
+        true
     }
 
-    /// Returns how many of the deliveries that wait in the node fit now. They fill the queue to three quarters, and the
-    /// reader asks for more at one half. So it does not wake the event loop for each one.
-    pub(crate) fn room_for_waiting(&self) -> usize {
-        let capacity = self.queue.ring.capacity();
-        (capacity / 2 + capacity.div_ceil(4)).saturating_sub(self.queue.ring.len())
-    }
-
-    /// Whether the event loop may now go on with a [reread](crate::net::Handle::reread), or with deliveries that wait in
-    /// the node. If not, too many wait for the reader. The reader then wakes the event loop when it has read enough of them.
-    pub(crate) fn may_reread(&self) -> bool {
-        self.queue.is_half_empty() || {
-            self.queue.is_reread_paused.store(true, SeqCst);
-            // The reader may have read enough deliveries before it could see `is_reread_paused`, so check again.
-            self.queue.is_half_empty()
-        }
-    }
-
-    fn push(&mut self, record: Record, payload: &[u8]) -> bool {
-        let is_queued = self.queue.ring.push(&mut self.cursor, record, payload);
-        self.since_wake += usize::from(is_queued);
-        if self.since_wake >= self.wake_after {
-            self.wake_readers();
-        }
-        is_queued
-    }
-
-    /// Notes that `n` deliveries are lost, and returns `n`. If no reader is left, nothing counts as lost.
-    fn lose(&mut self, n: u64) -> u64 {
-        let lost = if Arc::strong_count(&self.queue) > 1 { n } else { 0 };
-        self.lost += lost;
-        lost
+    /// Tells the reader that nothing follows.
+    pub(super) fn end(&mut self) {
+        self.common.lost_at_end.store(core::mem::take(&mut self.lost), Relaxed);
+        self.common.has_ended.store(true, Release);
     }
 }
 
-impl Drop for Deliveries {
-    fn drop(&mut self) {
-        if self.lost > 0 {
-            self.queue.lost_at_end.store(self.lost, Release);
-        }
-        self.queue.is_closed.store(true, Release);
-        self.doorbells.iter().for_each(|doorbell| doorbell.notify_all());
-    }
-}
-
-/// A reader of several queues takes at most this many deliveries from one of them before it turns to the next.
-pub(super) const TURN_LEN: usize = 64;
-
-/// Reads the deliveries of one event loop or of several. Any number of threads may use it at the same time.
+/// The reader's end of a queue. It has the present item, from which the rumors are borrowed.
 #[derive(Debug)]
-pub(crate) struct Reader {
-    queues: Box<[Arc<Queue>]>,
-    doorbell: Arc<Doorbell>,
-    /// The index of the queue whose turn it is, times [`TURN_LEN`], plus the number of deliveries taken in this turn.
-    turn: AtomicUsize,
-    /// Whether the event loop spins. Then it competes with the reader for a core, and the two take turns by yielding.
-    pub loop_spins: bool,
+pub(crate) struct Inbox {
+    near: Consumer<u8>,
+    far: Consumer<u8>,
+    common: Arc<Common>,
+    /// The head of the present item. The bits of the rumors that were taken are cleared, and the topic is that of the last one.
+    head: Head,
+    is_unread: bool,
+    item: Box<[u8]>,
+    offset: usize,
 }
 
-impl Clone for Reader {
-    fn clone(&self) -> Self {
-        Self { loop_spins: self.loop_spins, ..Self::new(self.queues.clone(), Arc::clone(&self.doorbell)) }
-    }
-}
-
-impl Source for Reader {
-    fn doorbell(&self) -> &Doorbell {
-        &self.doorbell
+impl Inbox {
+    /// Makes sure that there is something to [take](Self::take), or says why not.
+    #[inline]
+    pub(crate) fn fill(&mut self) -> Result<(), NoItem> {
+        if self.is_unread { Ok(()) } else { self.fill_from_rings() }
     }
 
-    fn is_ready(&self) -> bool {
-        self.queues.iter().any(|queue| !queue.ring.is_empty()) || self.have_all_ended()
-    }
-}
-
-impl Reader {
-    pub(super) fn new(queues: Box<[Arc<Queue>]>, doorbell: Arc<Doorbell>) -> Self {
-        Self { queues, doorbell, turn: AtomicUsize::new(0), loop_spins: false }
-    }
-
-    /// Returns the next delivery. Waits up to `timeout` for it. The payload reuses the allocation of `spare`.
-    pub(crate) fn next(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
-        if timeout == Duration::ZERO {
-            return self.try_read(spare).ok();
+    fn fill_from_rings(&mut self) -> Result<(), NoItem> {
+        // The event loop may write its last items just before it ends.
+        let has_ended = self.common.has_ended.load(Acquire);
+        // While the far ring has an item, the near one gets none. So its items are older.
+        let is_far_in_use = !self.far.is_empty();
+        let ring = if is_far_in_use && self.near.is_empty() { &mut self.far } else { &mut self.near };
+        if ring.pop_entire_slice(self.head.as_mut_bytes()).is_err() {
+            return if has_ended { self.fill_with_last_losses() } else { Err(NoItem::Empty) };
         }
-        let read = || self.try_read(spare);
-        match if self.loop_spins { reader_backoff::spin_and_always_yield(read) } else { reader_backoff::spin(read) } {
-            Ok(delivery) => Some(delivery),
-            Err(NoItem::Empty) => self.sleep_for_next(timeout, spare),
-            Err(NoItem::Ended) => None,
+        ring.pop_entire_slice(&mut self.item[..self.head.len.into()]).expect("an item is queued as a whole");
+        self.offset = 0;
+        self.is_unread = true;
+        fence(SeqCst);
+        let common = &*self.common;
+        let is_low = || self.near.slots() + self.far.slots() <= common.low;
+        if common.is_awaited.load(Relaxed) && is_low() && common.is_awaited.swap(false, SeqCst) {
+            common.waker.wake();
         }
+        Ok(())
     }
 
-    /// Like [`Reader::next`], but does not spin first.
-    pub(super) fn sleep_for_next(&self, timeout: Duration, spare: &mut Vec<u8>) -> Option<Delivery> {
-        sleep_for_item([self], timeout, || self.try_read(spare)).ok()
+    fn fill_with_last_losses(&mut self) -> Result<(), NoItem> {
+        self.head = Head { kind: RESYNC, first: self.common.lost_at_end.swap(0, Relaxed), ..Head::new_zeroed() };
+        self.is_unread = self.head.first > 0;
+        if self.is_unread { Ok(()) } else { Err(NoItem::Ended) }
     }
 
-    /// Returns the next delivery if one waits. The error is [`NoItem::Ended`] if the event loops have
-    /// ended and everything is read. The payload reuses the allocation of `spare`.
-    pub(crate) fn try_read(&self, spare: &mut Vec<u8>) -> Result<Delivery, NoItem> {
-        let record = match self.pop(spare) {
-            Some(record) => record,
-            // An event loop may have written its last deliveries just before it ended.
-            None if self.have_all_ended() => self.pop(spare).or_else(|| self.last_marker()).ok_or(NoItem::Ended)?,
-            None => return Err(NoItem::Empty),
-        };
-        Ok(record::delivery(record, spare))
-    }
-
-    /// Whether the reader has to wake the event loops now. This is the case if one of them has paused delivering old
-    /// rumors again because its queue was too full, and the reader has made enough room.
-    pub(crate) fn lets_reread(&self) -> bool {
-        let lets = |queue: &Queue| {
-            queue.is_reread_paused.load(SeqCst) && queue.is_half_empty() && queue.is_reread_paused.swap(false, SeqCst)
-        };
-        self.queues.iter().any(|queue| lets(queue))
-    }
-
-    /// Takes the report of the losses that the event loops could not queue before they ended.
-    fn last_marker(&self) -> Option<Record> {
-        let lost = self.queues.iter().map(|queue| queue.lost_at_end.swap(0, Relaxed)).sum();
-        (lost > 0).then(|| record::of_marker(Marker::Resync { lost }))
-    }
-
-    fn have_all_ended(&self) -> bool {
-        self.queues.iter().all(|queue| queue.is_closed.load(Acquire))
-    }
-
-    fn pop(&self, payload: &mut Vec<u8>) -> Option<Record> {
-        match &*self.queues {
-            [only] => only.ring.pop(payload),
-            _ => self.pop_in_turn(payload),
+    /// Takes the next delivery, after [`Self::fill`] has succeeded.
+    #[inline]
+    pub(crate) fn take(&mut self) -> Delivery<&[u8]> {
+        let Head { first, which, boot, kind, .. } = self.head;
+        let origin = NodeId::from_u64(self.head.origin);
+        if kind & 0xf != RUMORS {
+            self.is_unread = false;
+            return match kind {
+                LOST => Delivery::Lost { origin, boot, from: first, to: which },
+                RESYNC => Delivery::Resync { lost: first },
+                _ => Delivery::Reread { origin, boot, to: which },
+            };
         }
+        let bytes = &self.item[self.offset..];
+        let mut rest = Contents { topic: Topic::from_u64(self.head.topic), count: 1, is_mixed: true, bytes };
+        let (topic, payload) = rest.next().expect("each bit stands for a rumor");
+        self.offset += bytes.len() - rest.bytes.len();
+        self.head.topic = topic.as_u64();
+        self.head.which = which & (which - 1);
+        self.is_unread = self.head.which != 0;
+        Delivery::Rumor(Rumor {
+            id: RumorId { origin, boot, sequence: first + u64::from(which.trailing_zeros()) },
+            topic,
+            class: Class::from_code(kind >> 4).unwrap_or(Class::Bulk),
+            age: Duration::from_nanos(self.head.age_ns),
+            hops: self.head.hops,
+            payload,
+        })
     }
 
-    /// Takes an item from the queue whose turn it is. If that queue is empty, the turn passes to the next one.
-    fn pop_in_turn(&self, payload: &mut Vec<u8>) -> Option<Record> {
-        let mut turn = self.turn.load(Relaxed);
-        for _ in 0..self.queues.len() {
-            if turn / TURN_LEN == self.queues.len() {
-                turn = 0;
-            }
-            if let Some(record) = self.queues[turn / TURN_LEN].ring.pop(payload) {
-                self.turn.store(turn + 1, Relaxed);
-                return Some(record);
-            }
-            turn = (turn + 1).next_multiple_of(TURN_LEN);
-        }
-        None
+    /// Whether the present item has more. A reader of several queues turns to the next one otherwise.
+    pub(crate) const fn is_amid_batch(&self) -> bool {
+        self.is_unread
     }
 }

@@ -22,7 +22,7 @@ use crate::config::{Identity, Limits, Params};
 use crate::events::{Event, Notice};
 use crate::folder::FolderError;
 use crate::net::channels::calls::{self, Call, CallQueue};
-use crate::net::channels::deliveries::{self, Deliveries, Reread};
+use crate::net::channels::deliveries::{self, Deliveries, Reader, Reread, Writer};
 use crate::net::channels::events::TapWriter;
 use crate::net::channels::events::{self, LossyWriter};
 use crate::net::channels::loop_group::LoopGroup;
@@ -45,6 +45,7 @@ use crate::net::system::counters::IoCounters;
 use crate::net::system::{self, Calls};
 use crate::net::values::{Change, Setup};
 use crate::net::view::viewer::Viewer;
+use crate::net::wakeups::doorbell::Doorbell;
 use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::net::wakeups::mailbox::Mailbox;
 use crate::node::Node;
@@ -69,8 +70,6 @@ pub(crate) struct Endpoint {
     pub notices: LossyWriter<Notice>,
     /// The number of datagrams that the node had sent when it had no room for the first publication.
     sent_at_refusal: Option<u64>,
-    /// The time until which the first publication waits for other members, unless a datagram arrives.
-    paced_until: Option<Instant>,
     /// Whether a handle had stopped the node before this round.
     has_seen_stop: bool,
     /// Whether the node has got a salt for its nonces in this round.
@@ -185,6 +184,8 @@ fn fixed(
         recv_buffer: port.recv_buffer,
         send_buffer: port.send_buffer,
         memory_bytes,
+        limits: params.limits().clone(),
+        queue_bytes: deliveries::bytes_for(options.rumors, params.limits()),
         has_keys: params.sealing().is_some(),
         setup: Setup::new(params, options).into(),
         is_in_memory: port.socket.memory().is_some(),
@@ -196,8 +197,6 @@ fn seeded_node(params: Params, identity: &Identity<'_>, now: Instant) -> Result<
     let [seed, secret @ ..] = [random()?, random()?, random()?];
     let mut node = Node::new(params, identity, seed, now)?;
     node.drop_reminders();
-    node.events().set_paced();
-    node.use_flow_control();
     node.set_secret(u128::from(secret[0]) << 64 | u128::from(secret[1]));
     Ok(node)
 }
@@ -227,16 +226,18 @@ struct Queues {
 }
 
 /// Allocates the queues of a node. Returns the event loop's ends, and a handle with the other ends.
-fn queues(shared: &Arc<Shared>, options: &Options, limits: &Limits, notices_max: usize) -> (Queues, Handle) {
+fn queues(shared: &Arc<Shared>, options: &Options, params: &Params, notices_max: usize) -> (Queues, Handle) {
+    let limits = &params.limits;
     let (command_caller, commands) = calls::queue(shared, options.commands);
     let (state_caller, state) = calls::queue(shared, STATE_CALLS);
     let (events, event_receiver) = events::queue(options.events);
     let (notices, notice_receiver) = events::queue(notices_max);
-    let payload_max = limits.rumor_payload as usize;
-    let (publisher, publications) = publications::publications(options.publications, payload_max);
-    let (mut deliveries, mut reader) = deliveries::queue(options.rumors, payload_max);
-    deliveries.set_signal(&shared.signal);
-    reader.loop_spins = options.spin > Duration::ZERO;
+    let (publisher, publications) = publications::publications(options.publications, limits);
+    let (outlet, inbox) = deliveries::queue(shared.fixed.queue_bytes, limits, shared.waker());
+    let doorbell = Arc::<Doorbell>::default();
+    let own = Writer::new(outlet, None, Arc::clone(&doorbell), Arc::clone(&shared.signal));
+    let deliveries = Deliveries::new(own, crate::rumors::patience(params));
+    let reader = Reader::new(inbox, doorbell, options.spin > Duration::ZERO);
     let (changes, change_receiver) = events::queue(options.changes);
     let (feed, views) = view_feed::feed(limits);
     let viewer = Viewer::new(shared, state_caller.clone(), feed, limits);
@@ -290,7 +291,7 @@ impl Endpoint {
         let members = Snapshot::new(&limits);
         let shared = Arc::new(Shared::new(fixed, addr, setup.clock, started, setup.waker, members, reports));
         let mut members = member_snapshot::Writer::new();
-        let (mut queues, handle) = queues(&shared, options, &limits, notices_max);
+        let (mut queues, handle) = queues(&shared, options, node.params(), notices_max);
         handle.note_first_keys(node.params());
         copy_members(&mut node, &mut members, &shared.snapshot, &mut queues.views);
         let endpoint = Self {
@@ -306,7 +307,6 @@ impl Endpoint {
             events: queues.events,
             notices: queues.notices,
             sent_at_refusal: None,
-            paced_until: None,
             has_seen_stop: false,
             has_fresh_salt: false,
             series: requests::Series::default(),
@@ -317,7 +317,7 @@ impl Endpoint {
             questions: queues.questions,
             views: queues.views,
             tap: TapWriter::default(),
-            rereading: Reread::new(&limits),
+            rereading: Reread::default(),
             pending: PendingWork::default(),
             backlog: Backlog::new(options.batch, max_datagram),
             read_before_timers: 0,
@@ -374,7 +374,7 @@ impl Endpoint {
     /// of the end of a leave, or of the arrival of a datagram that a network in memory delays.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let mut next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).chain(self.closes_by).min();
-        next = next.into_iter().chain(self.series.due()).chain(self.paced_until).min();
+        next = next.into_iter().chain(self.series.due()).chain(self.deliveries.due()).min();
         if let Some(socket) = self.port.socket.memory() {
             next = next.into_iter().chain(socket.next_arrival()).min();
         }
@@ -401,7 +401,8 @@ impl Endpoint {
         }
         self.report_unsent_rumors();
         self.report_dropped_writes(now, usize::MAX);
-        self.take_deliveries(now, usize::MAX);
+        while self.take_deliveries(now, false) {}
+        self.count_unread();
         self.shared.reports.publish(true, now, &self.node, &mut self.io, &self.histograms);
         if has_crashed {
             return;
@@ -415,7 +416,6 @@ impl Endpoint {
 /// Returns how many bytes an event loop allocates for a node, without the node itself, its [`Reports`] and the
 /// buffers that all nodes of the loop share.
 fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices_max: usize) -> usize {
-    let payload_max = limits.rumor_payload as usize;
     Snapshot::memory_bytes(limits)
         + Backlog::memory_bytes(options.batch, max_datagram)
         + LoopHistograms::memory_bytes()
@@ -423,8 +423,8 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
         + Mailbox::<Change>::memory_bytes(options.changes)
         + Mailbox::<Event>::memory_bytes(options.events)
         + Mailbox::<Notice>::memory_bytes(notices_max)
-        + Publications::memory_bytes(options.publications, payload_max)
-        + deliveries::memory_bytes(options.rumors, payload_max)
+        + Publications::memory_bytes(options.publications, limits)
+        + Deliveries::memory_bytes(options.rumors, limits)
         + LoopEnds::memory_bytes()
         + FeedWriter::memory_bytes(limits)
 }

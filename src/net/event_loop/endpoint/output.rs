@@ -7,13 +7,10 @@
 use super::Endpoint;
 use super::rumor_loops::GroupedLoop;
 use crate::events::{Event, Notice};
-use crate::net::channels::deliveries::Marker;
 use crate::net::socket::buffers::Buffers;
 use crate::net::values::Change;
 use crate::types::{Instant, Phase, Span};
 
-/// The highest number of deliveries that have waited in the node, and are queued after one input.
-const WAITING_PER_INPUT: usize = 256;
 /// The longest time for which `LeaveDone` waits for the reader of rumors, and for the other event loops.
 const CLOSED_WITHIN: Span = Span::millis(500);
 
@@ -60,28 +57,27 @@ impl Endpoint {
         }
     }
 
-    /// Takes the deliveries that wait in the node, as far as the queue to the reader has room. The reader wakes the
-    /// event loop when it has made more.
+    /// Takes the deliveries that wait in the node, as far as the subscribers that keep up have room.
     pub(super) fn take_waiting_rumors(&mut self, now: Instant) {
-        if self.node.events().has_waiting() {
-            self.take_deliveries(now, self.deliveries.room_for_waiting().min(WAITING_PER_INPUT));
-            self.pending.work |= self.node.events().has_waiting() && self.deliveries.may_reread();
+        if self.node.has_deliveries() {
+            self.pending.work |= self.take_deliveries(now, true);
         }
     }
 
-    /// Takes up to `count` of the deliveries that wait in the node.
-    pub(super) fn take_deliveries(&mut self, now: Instant, count: usize) {
+    /// Takes some of the deliveries that wait in the node; see [`Deliveries::take_from`].
+    ///
+    /// [`Deliveries::take_from`]: crate::net::channels::deliveries::Deliveries::take_from
+    pub(super) fn take_deliveries(&mut self, now: Instant, waits: bool) -> bool {
         self.publish_members();
         self.views.precede_arrival(&mut self.node);
-        for _ in 0..count {
-            match self.node.poll_waiting_delivery() {
-                Some(Event::Resync { lost }) => {
-                    self.io.rumors_unread += self.deliveries.marker(Marker::Resync { lost })
-                }
-                Some(event) => self.queue_event(now, event),
-                None => return,
-            }
-        }
+        self.deliveries.take_from(now, &mut self.node, waits, |loss| self.traces.report_event(now, loss))
+    }
+
+    /// Counts what the subscribers have lost.
+    pub(super) fn count_unread(&mut self) {
+        let losses = core::mem::take(&mut self.deliveries.losses);
+        self.io.rumors_unread += losses.rumors;
+        self.io.subscribers_left_behind += losses.left_behind;
     }
 
     /// Passes on the changes of the keys that a second reader watches.
@@ -114,37 +110,29 @@ impl Endpoint {
         }
     }
 
-    /// Puts an event into the queue for its kind. Rumors and changes of keys have queues of their own.
+    /// Puts an event into the queue for its kind. Changes of keys have a queue of their own.
     fn queue_event(&mut self, now: Instant, event: Event) {
         // The log has one notice for an unreachable zone, and no warning about each of its members.
         if !matches!(event, Event::Failed(member) if self.node.is_unreachable(member.id)) {
             self.traces.report_event(now, &event);
         }
-        let lost = match event {
-            Event::Rumor(rumor) => self.deliveries.rumor(&rumor, self.node.rumor(&rumor)),
-            Event::RumorsLost { origin, boot, from, to } => {
-                self.deliveries.marker(Marker::Lost { origin, boot, from, to })
-            }
-            Event::Changed(changed) => {
-                self.io.changes_unread += self.changes.put(Change::Changed(changed));
-                return;
-            }
+        match event {
+            Event::Rumor(_) | Event::RumorsLost { .. } => debug_assert!(false, "these are deliveries"),
+            Event::Changed(changed) => self.io.changes_unread += self.changes.put(Change::Changed(changed)),
             Event::Conflict(conflict) => {
                 if let Some(tap) = self.shared.open_tap() {
                     self.tap.copy_change(tap, Change::Conflict(conflict));
                 }
                 self.io.changes_unread += self.changes.put(Change::Conflict(conflict));
-                return;
             }
             Event::Resync { lost } => {
-                // The lost events may have been of any kind, so each queue reports the loss.
+                // The lost events may have been changes too, so both queues report the loss.
                 self.deliver(event);
                 self.io.changes_unread += self.changes.put(Change::Resync { lost });
-                self.deliveries.marker(Marker::Resync { lost })
             }
             Event::LeaveDone { .. } => {
                 self.report_unsent_rumors();
-                return self.deliver(event);
+                self.deliver(event);
             }
             Event::Joined { .. }
             | Event::JoinRefused { .. }
@@ -159,9 +147,8 @@ impl Endpoint {
             | Event::NameConflict { .. }
             | Event::TableFilling { .. }
             | Event::TableFull { .. }
-            | Event::Diverged { .. } => return self.deliver(event),
-        };
-        self.io.rumors_unread += lost;
+            | Event::Diverged { .. } => self.deliver(event),
+        }
     }
 
     /// Puts an event into the queue. If the queue is full, the event is lost and counted. As soon as there is room, a
@@ -209,12 +196,13 @@ impl Endpoint {
             return;
         }
         let deadline = *self.closes_by.get_or_insert(now + CLOSED_WITHIN);
-        let has_steps = self.node.close_some();
+        // The reports of a step must find room in the node.
+        let has_steps = now < deadline && self.node.has_deliveries() || self.node.close_some();
         self.take_reports(now);
-        self.pending.work |= has_steps;
+        self.pending.work |= has_steps && (now >= deadline || !self.node.has_deliveries());
         let group = self.grouped.as_deref().map(|grouped| &grouped.group);
         let awaits_others = !self.only_rumors && group.is_some_and(|group| !group.are_rumor_loops_closed());
-        let waits = now < deadline && (awaits_others || self.node.events().has_waiting());
+        let waits = now < deadline && (awaits_others || self.node.has_deliveries());
         if has_steps || waits {
             return;
         }
@@ -232,6 +220,7 @@ impl Endpoint {
     pub(super) fn close_at_once(&mut self, now: Instant) {
         while self.node.close_some() {
             self.take_reports(now);
+            while self.take_deliveries(now, false) {}
         }
         self.node.finish_closing();
         self.take_reports(now);

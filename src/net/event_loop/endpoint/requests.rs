@@ -3,14 +3,16 @@
 use super::Endpoint;
 use super::datagrams::WRITTEN_PER_INPUT;
 use crate::net::channels::calls::{Call, Turn};
-use crate::net::channels::publications::PUBLICATIONS_PER_ROUND;
 use crate::net::event_loop::long_rounds::Job;
 use crate::net::socket::buffers::Buffers;
 use crate::node::Input;
-use crate::types::{Class, Instant, Phase, Span};
+use crate::types::{Instant, Phase, RumorId, Span};
+use crate::wire::Batch;
 
 /// The highest number of commands that a node carries out in one round of the event loop.
 const COMMANDS_PER_ROUND: usize = 16;
+/// The highest number of batches that a node publishes in one round of the event loop.
+const BATCHES_PER_ROUND: usize = 256;
 /// The highest number of requests of handles to read or write keys, or of their steps, in one round of the event loop.
 const STATE_CALLS_PER_ROUND: usize = 8;
 /// A round that has taken this long begins no further one of these requests.
@@ -56,8 +58,8 @@ impl Endpoint {
 
     /// Takes a step of a call, and publishes its effects. If it was the last, answers the call then, and returns `true`.
     fn carry_out(&mut self, now: Instant, call: &Call, buffers: &mut Buffers) -> bool {
-        let is_done =
-            call.run(&mut Turn { now, node: &mut self.node, shared: &self.shared, rereading: &mut self.rereading });
+        let Self { node, shared, rereading, deliveries, .. } = self;
+        let is_done = call.run(&mut Turn { now, node, shared, rereading, deliveries });
         if let Some(snapshots) = &self.snapshots {
             // Otherwise a handle could read that everything is stored right after its own write.
             snapshots.publish(&self.node);
@@ -94,7 +96,7 @@ impl Endpoint {
         self.questions.report_room(&self.node);
     }
 
-    /// Hands up to [`PUBLICATIONS_PER_ROUND`] publications to the node, and then sends the resulting datagrams. Returns
+    /// Hands up to [`BATCHES_PER_ROUND`] batches to the node, and then sends the resulting datagrams. Returns
     /// the time.
     pub(super) fn take_publications(&mut self, now: Instant, buffers: &mut Buffers) -> Instant {
         if self.has_output_left {
@@ -108,43 +110,30 @@ impl Endpoint {
         // Read the clock again: the age of a rumor counts from its publication, not from when the event loop woke up.
         let now = now.max(self.shared.now());
         let before = self.publications.published();
-        (self.sent_at_refusal, self.paced_until) = (None, None);
+        self.sent_at_refusal = None;
         // In other phases, the publications wait for a join, or count as unsent.
-        for _ in 0..if self.node.phase() == Phase::Joined { PUBLICATIONS_PER_ROUND } else { 0 } {
-            let has_pressing = self.publications.has_pressing();
-            let Some(publication) = self.publications.first() else { break };
-            self.paced_until = self.node.pace_rumor(now);
-            if self.paced_until.is_some() {
+        for _ in 0..if self.node.phase() == Phase::Joined { BATCHES_PER_ROUND } else { 0 } {
+            let sequence = self.publications.published() + 1;
+            let Some((class, contents)) = self.publications.first().filter(|_| self.deliveries.takes_own()) else {
                 break;
-            }
-            if has_pressing && publication.class == Class::Bulk {
-                self.node.make_room_for_rumor(now, publication.payload.len());
-            }
-            if self.node.handle_input(now, Input::Publish(publication)).is_err() {
+            };
+            if self.node.publish_batch(now, class, contents).is_err() {
                 self.sent_at_refusal = Some(self.node.counters().datagrams_sent);
                 break;
             }
-            self.publications.remove_first();
+            let id = RumorId { origin: self.shared.fixed.id, boot: self.shared.fixed.boot.tag(), sequence };
+            self.deliveries.put_own(now, &Batch { id, class, age_us: 0, hops: 0, asks: false, contents });
+            let (count, len, topic) = (contents.count, contents.bytes.len(), contents.last_topic());
+            self.publications.remove_first(count, len, topic);
             self.may_write += WRITTEN_PER_INPUT;
         }
-        let taken = self.publications.published() - before;
-        self.io.rumors_taken += taken;
-        if taken > 0 {
-            self.publications.offer_room();
-        }
+        self.io.rumors_taken += self.publications.published() - before;
+        self.publications.offer_room(|class| self.node.is_full_of(class));
         self.take_output(now, buffers);
         self.deliveries.wake_readers();
         self.flush(now, buffers);
         self.end_lap(Job::Publishing);
         now
-    }
-
-    /// Continues to repeat old rumors, if a reader has asked for them with `Handle::reread`.
-    pub(super) fn read_again(&mut self, now: Instant) {
-        if self.rereading.is_under_way() {
-            self.io.rumors_unread += self.rereading.go_on(now, &self.node, &mut self.deliveries);
-            self.pending.work |= self.rereading.is_under_way() && self.deliveries.may_reread();
-        }
     }
 
     /// Makes the node check that another member holds its keys and rumors, if a handle has asked for that.
@@ -173,7 +162,7 @@ impl Endpoint {
     /// Whether the node may now take a publication that it could not take before.
     pub(super) fn may_publish_again(&self) -> bool {
         let has_sent = |sent| sent != self.node.counters().datagrams_sent;
-        let is_waiting = self.paced_until.is_none() && !self.publications.is_empty();
+        let is_waiting = !self.publications.is_empty() && self.deliveries.takes_own();
         self.node.phase() == Phase::Joined && is_waiting && self.sent_at_refusal.is_none_or(has_sent)
     }
 

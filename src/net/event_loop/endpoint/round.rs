@@ -74,9 +74,13 @@ impl Endpoint {
         self.take_state_calls(now, buffers);
         let now = self.take_publications(now, buffers);
         self.time_of_batch = now;
-        self.take_waiting_rumors(now);
-        self.read_again(now);
         self.tick(now, buffers);
+        self.take_waiting_rumors(now);
+        self.pending.work |= self.rereading.go_on(now, &self.node, &mut self.deliveries);
+        if self.deliveries.review(now, &mut self.node) {
+            self.take_output(now, buffers);
+            self.pending.work = true;
+        }
         self.continue_closing(now);
         self.report_questions(now, buffers);
         if self.snapshots.is_some() {
@@ -139,7 +143,6 @@ impl Endpoint {
         self.report_dropped_writes(began, Notice::DROPPED_WRITES_QUEUED);
         self.notices.report_lost_items();
         self.events.report_lost_items();
-        self.deliveries.report_lost_items();
         self.changes.report_lost_items();
         if let Some(tap) = self.shared.open_tap() {
             self.tap.report_lost_items(tap);
@@ -152,6 +155,8 @@ impl Endpoint {
         };
         self.pending.work |= !holds_views && self.views.send(begin_views, &mut self.node) || self.has_output_left;
         self.pending.work |= self.may_publish_again();
+        self.publications.offer_room(|class| self.node.is_full_of(class));
+        self.count_unread();
         self.end_lap(last_job);
         let now = self.laps.ended;
         self.histograms.round.record(now.since(began));

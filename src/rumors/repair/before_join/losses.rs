@@ -8,9 +8,8 @@ use core::ops::RangeInclusive;
 
 use super::{BeforeJoin, answering_slot};
 use crate::bounded::OriginSlot;
-use crate::context::{Context, Events, Timer};
-use crate::events::Event;
-use crate::measure::Counters;
+use crate::context::deliveries::Due;
+use crate::context::{Context, Timer};
 use crate::members::Members;
 use crate::rumors::messages::rumor_start::StartRequest;
 use crate::rumors::origins::{Instance, Origin, Origins, Start};
@@ -21,17 +20,17 @@ const INQUIRIES_AT_ONCE: usize = 64;
 
 /// Reports that the rumors `from..=to` of an origin are lost. Leaves out those that may have been published before this
 /// node became a member.
-pub(crate) fn report_lost(events: &mut Events, counters: &mut Counters, record: &Origin, from: u64, to: u64) {
+pub(crate) fn report_lost(cx: &mut Context, record: &Origin, from: u64, to: u64) {
     let from = from.max(record.maybe_before_join + 1);
     if from <= to {
-        emit_lost(events, counters, (record.id, record.boot), from, to);
+        emit_lost(cx, (record.id, record.boot), from, to);
     }
 }
 
 /// Reports that the rumors `from..=to` of an origin are lost.
-pub(crate) fn emit_lost(events: &mut Events, counters: &mut Counters, (origin, boot): Instance, from: u64, to: u64) {
-    counters.rumors_lost = counters.rumors_lost.saturating_add(to - from + 1);
-    events.emit(Event::RumorsLost { origin, boot, from, to }, counters);
+pub(crate) fn emit_lost(cx: &mut Context, (origin, boot): Instance, from: u64, to: u64) {
+    cx.counters.rumors_lost = cx.counters.rumors_lost.saturating_add(to - from + 1);
+    cx.deliveries.push(Due::Lost { origin, boot, from, to });
 }
 
 impl BeforeJoin {
@@ -44,7 +43,7 @@ impl BeforeJoin {
             // An origin that is down may come back, or its end may show that the rumors are old.
             let is_deferred = from <= to && record.start != Start::Known && self.deferred.add(origin, from, to);
             if !is_deferred {
-                report_lost(&mut cx.events, &mut cx.counters, record, from, to);
+                report_lost(cx, record, from, to);
             }
         });
         record.window = window;
@@ -96,8 +95,7 @@ impl BeforeJoin {
 
     /// Reports the deferred losses of an origin, except for the rumors that have turned out to be from before the join.
     pub fn report_deferred(&mut self, cx: &mut Context, record: &Origin, origin: OriginSlot) {
-        self.deferred
-            .take(origin, |run| report_lost(&mut cx.events, &mut cx.counters, record, *run.start(), *run.end()));
+        self.deferred.take(origin, |run| report_lost(cx, record, *run.start(), *run.end()));
     }
 }
 

@@ -239,7 +239,7 @@ pub fn ask_for_start(
     }
     if digest.kept > 0 {
         let base = digest.complete.saturating_sub(u64::from(digest.kept));
-        let _queued = cx.try_push(members.table.outgoing(slot, Message::StreamWants { origin, base, which: 1 }));
+        let _queued = cx.try_push(members.table.outgoing(slot, Message::StreamWants { origin, base, count: 1 }));
     }
 }
 

@@ -24,6 +24,7 @@ pub fn refused(error: CommandError) -> Failure {
             | Refusal::BehindFold
             | Refusal::PayloadTooLong { .. }
             | Refusal::RumorsWait { .. }
+            | Refusal::TooManySubscribers { .. }
             | Refusal::TooManyTopics { .. }
             | Refusal::NotANumber
             | Refusal::TooManyAverages { .. }

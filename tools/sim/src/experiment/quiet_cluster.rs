@@ -23,7 +23,7 @@
 use core::time::Duration;
 
 use bruit::internals::SENDS_MAX;
-use bruit::internals::wire::{Kind, MIN_MAX_DATAGRAM, Mode, Section};
+use bruit::internals::wire::{Kind, MIN_MAX_DATAGRAM, Mode, Section, rumor_ids};
 use bruit::{
     Class, Config, Event, Incarnation, Instant, Limits, MemberView, NodeId, Order, Params, Publication, Rule, RumorId,
     Sends, Span, Topic, Write,
@@ -367,7 +367,7 @@ impl UpdateId {
             }
             Self::Rumor(id) => {
                 let rumors = if let Section::Rumors(rumors) = section { Some(rumors) } else { None };
-                rumors.into_iter().flatten().any(|rumor| rumor.id == id)
+                rumors.into_iter().flat_map(rumor_ids).any(|sent| sent == id)
             }
             Self::Write(owner, version) => {
                 let page = if let Section::StatePage(page) = section { Some(page) } else { None };

@@ -9,7 +9,7 @@
 //! stop. Nodes that forward a rumor at first receipt can be faster than this model, and nodes that stop sending can be
 //! slower.
 
-use bruit::internals::wire::{Kind, Mode, Section};
+use bruit::internals::wire::{Kind, Mode, Section, rumor_ids};
 use bruit::{Class, Event, Instant, Order, Params, Profile, Publication, Rule, RumorId, Span, Topic};
 
 use super::distribution::Distribution;
@@ -128,7 +128,7 @@ impl Observer for RumorWatch {
         let before = self.copies;
         for section in passing.sections().into_iter().flatten() {
             if let Section::Rumors(rumors) = section {
-                self.copies += rumors.filter(|rumor| rumor.id == id).count() as u64;
+                self.copies += rumor_ids(rumors).filter(|sent| *sent == id).count() as u64;
             }
         }
         if self.copies > before || passing.has(Kind::RumorFeedback) {

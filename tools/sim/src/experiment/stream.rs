@@ -1,7 +1,7 @@
 //! Measures a steady stream: urgent rumors that one node publishes at a constant rate. After the first of them, nodes
 //! send the payloads along a tree, so that each node gets about one copy.
 
-use bruit::internals::wire::{Kind, Section};
+use bruit::internals::wire::{Kind, Section, rumor_ids};
 use bruit::{Class, Event, Instant, Order, Publication, RumorId, Span, Topic};
 
 use super::distribution::Distribution;
@@ -59,8 +59,8 @@ impl Observer for Watch {
         for section in passing.sections().into_iter().flatten() {
             if let Section::Rumors(rumors) = section {
                 has_rumors = true;
-                for rumor in rumors {
-                    if let Some(spread) = self.spread_of(rumor.id) {
+                for id in rumor_ids(rumors) {
+                    if let Some(spread) = self.spread_of(id) {
                         spread.copies += 1;
                     }
                 }

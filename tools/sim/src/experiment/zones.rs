@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bruit::internals::wire::{MIN_MAX_DATAGRAM, Section};
+use bruit::internals::wire::{MIN_MAX_DATAGRAM, Section, rumor_ids};
 use bruit::{Class, Event, Instant, Order, Params, Profile, Publication, RumorId, Span, Topic};
 
 use super::distribution::Distribution;
@@ -100,7 +100,7 @@ impl Observer for ZoneTraffic {
         }
         for section in passing.sections().into_iter().flatten() {
             if let Section::Rumors(rumors) = section {
-                rumors.into_iter().for_each(|rumor| *self.copies.entry((rumor.id, to)).or_default() += 1);
+                rumor_ids(rumors).for_each(|id| *self.copies.entry((id, to)).or_default() += 1);
             }
         }
     }

@@ -10,6 +10,7 @@ use bruit::{Event, Instant, Node, Notice, Span};
 
 use super::rumor_loops::RumorLoops;
 use super::storage::Storage;
+use crate::cable::Bottleneck;
 use crate::flights::Flight;
 use crate::{Build, Latency, Spec};
 
@@ -41,17 +42,6 @@ fn scaled(span: Span, by: u64, over: u64) -> Span {
     }
     let nanos = (u128::from(span.as_nanos()) * u128::from(by)).div_ceil(over.max(1).into());
     Span::nanos(nanos.try_into().unwrap_or(u64::MAX))
-}
-
-/// The uplink of a host: a cable of limited speed, with a queue in front of it. The headers of IP and UDP take time on
-/// the cable too.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cable {
-    /// The speed in bytes per second. At least 1.
-    pub bytes_per_second: u32,
-    /// The size of the queue in bytes. If more bytes are already waiting, a further datagram is lost, and counted in
-    /// [`Tally::queue_lost`](crate::Tally::queue_lost).
-    pub queue_bytes: u32,
 }
 
 /// The way in which a process lacks processor time.
@@ -111,10 +101,7 @@ pub(crate) struct Host {
     /// read nor a due timer to handle.
     pub runs_at: Option<Instant>,
     pub addr: SocketAddr,
-    /// The uplink, if its speed is limited.
-    pub cable: Option<Cable>,
-    /// The time until which the cable is busy with datagrams that were sent before.
-    pub cable_busy_until: Instant,
+    pub uplink: Bottleneck,
     /// The description from which each process of this host is created.
     pub spec: Box<Spec>,
     /// The program that the next process of this host runs.
@@ -153,8 +140,7 @@ impl Host {
             wall_offset_s: 0,
             inbox: VecDeque::new(),
             runs_at: None,
-            cable: None,
-            cable_busy_until: Instant::ZERO,
+            uplink: Bottleneck::default(),
             events: VecDeque::new(),
             events_forgotten: 0,
             notices: VecDeque::new(),
@@ -179,19 +165,6 @@ impl Host {
         assert!(self.node.as_mut().expect("it runs").set_sealing(local, sealing), "it was created with keys");
     }
 
-    /// Puts a datagram of `bytes` bytes, headers included, into the queue of the cable. Returns the time until it is
-    /// transmitted, or `None` if the queue is full and the datagram is lost.
-    pub fn queue_on_cable(&mut self, now: Instant, bytes: usize) -> Option<Span> {
-        let Some(cable) = self.cable else { return Some(Span::ZERO) };
-        let time_for = |bytes: u64| Span::nanos(bytes * 1_000_000_000 / u64::from(cable.bytes_per_second.max(1)));
-        let wait = self.cable_busy_until.since(now);
-        if wait > time_for(u64::from(cable.queue_bytes)) {
-            return None;
-        }
-        self.cable_busy_until = now + wait + time_for(bytes as u64);
-        Some(self.cable_busy_until.since(now))
-    }
-
     /// Stores an event of the node. Removes the oldest stored event if there are already `max`.
     pub fn keep_event(&mut self, now: Instant, event: Event, max: usize) {
         if max == 0 {
@@ -202,23 +175,5 @@ impl Host {
             self.events_forgotten += 1;
         }
         self.events.push_back((now, event));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use bruit::{Config, Params};
-
-    use super::*;
-
-    #[test]
-    fn full_cable_queue_drops_datagrams() {
-        let params = Params::try_from(Config::default()).expect("the defaults agree with each other");
-        let mut host = Host::new(Spec::new("a", params), Build::default(), ([10, 0, 0, 1], 1).into());
-        host.cable = Some(Cable { bytes_per_second: 1_000_000, queue_bytes: 2_000 });
-        let now = Instant::ZERO;
-        let took: Vec<_> = (0..4).map(|_| host.queue_on_cable(now, 1_000).map(Span::as_micros)).collect();
-        assert_eq!(took, [Some(1_000), Some(2_000), Some(3_000), None]);
-        assert_eq!(host.queue_on_cable(now + Span::millis(3), 1_000).map(Span::as_micros), Some(1_000));
     }
 }

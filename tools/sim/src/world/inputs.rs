@@ -76,6 +76,15 @@ impl<O: Observer> World<O> {
         Ok(published.expect("the node has accepted the rumor"))
     }
 
+    /// Makes several calls on a node before it sends anything, as one round of an event loop does. So rumors form batches.
+    pub fn in_one_round<T>(&mut self, host: HostId, calls: impl FnOnce(&mut Self) -> T) -> T {
+        self.is_amid_round = true;
+        let result = calls(self);
+        self.is_amid_round = false;
+        self.input(host, Input::Tick).expect("a tick is never refused");
+        result
+    }
+
     /// Lets a node subscribe to a topic, or to all topics.
     ///
     /// # Errors

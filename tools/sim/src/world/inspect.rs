@@ -65,7 +65,7 @@ impl<O: ?Sized> World<O> {
     /// Returns whether the speed of a host's uplink is limited.
     #[must_use]
     pub fn has_cable(&self, host: HostId) -> bool {
-        self.hosts[host.index()].cable.is_some()
+        self.hosts[host.index()].uplink.cable.is_some()
     }
 
     /// Returns the address of a host.
@@ -95,7 +95,7 @@ impl<O: ?Sized> World<O> {
     pub fn is_hindered_beyond_quotas(&self) -> bool {
         let is_slow =
             |process| !matches!(process, Process::Up | Process::Down | Process::Starved(Starvation::Quota { .. }));
-        self.network.has_mtu() || self.hosts.iter().any(|host| host.cable.is_some() || is_slow(host.process))
+        self.network.has_mtu() || self.hosts.iter().any(|host| host.uplink.cable.is_some() || is_slow(host.process))
     }
 
     /// Returns whether the process of a host is paused.

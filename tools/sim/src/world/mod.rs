@@ -28,6 +28,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::addresses::{AddressOwner, Addresses};
 use super::build::Build;
+use super::cable::Cable;
 use super::flights::{Flight, FlightKind, Flights};
 use super::link::Latency;
 use super::network::Network;
@@ -36,7 +37,7 @@ use super::passing::{Fate, Passing};
 use super::schedule::Schedule;
 use super::spec::{Death, HostId, Spec};
 use super::tally::Tally;
-use host::{Cable, Clock, Host, Process, Starvation};
+use host::{Clock, Host, Process, Starvation};
 use shortage::Shortage;
 use storage::Storage;
 
@@ -99,6 +100,8 @@ pub struct World<O: ?Sized = ()> {
     pub(super) trace: Xxh3,
     /// The buffer into which nodes write their datagrams.
     pub(super) transmit_buf: Box<[u8]>,
+    /// Whether the datagrams stay in the node for now, see [`World::in_one_round`].
+    pub(super) is_amid_round: bool,
     /// Whether the nodes that start get views. This needs an observer that follows the changes of members.
     pub(super) builds_views: bool,
     /// `Some` if a call that touches too many entries is an error.
@@ -144,6 +147,7 @@ impl<O: Observer> World<O> {
             trace: Xxh3::new(),
             builds_views: false,
             checked_calls: None,
+            is_amid_round: false,
             transmit_buf: vec![0; MAX_MAX_DATAGRAM].into_boxed_slice(),
         }
     }
@@ -353,7 +357,7 @@ impl<O: Observer> World<O> {
 
     /// Makes a host send through an uplink of limited speed. `None` removes the limit.
     pub fn set_cable(&mut self, host: HostId, cable: Option<Cable>) {
-        self.hosts[host.index()].cable = cable;
+        self.hosts[host.index()].uplink.cable = cable;
     }
 
     /// Makes a host's monotonic clock gain `gains_ppm` microseconds per second, or lose them if the number is negative.

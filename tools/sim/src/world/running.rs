@@ -170,7 +170,7 @@ impl World<dyn AnyObserver + '_> {
         let at = id.index();
         let mut buf = core::mem::take(&mut self.transmit_buf);
         let mut transmits = 0;
-        let blocked = self.hosts[at].process == Process::Blocked;
+        let blocked = self.hosts[at].process == Process::Blocked || self.is_amid_round;
         while let Some(transmit) = (!blocked)
             .then(|| {
                 self.observe_work(id, node, node.params().max_datagram(), |node| node.poll_transmit(local, &mut buf))

@@ -73,11 +73,13 @@ impl World<dyn AnyObserver + '_> {
             }
             Verdict::Passed(passage) => passage,
         };
-        let Some(on_cable) = self.hosts[from.index()].queue_on_cable(self.now, bytes.len() + HEADER_BYTES) else {
+        let len = bytes.len() + HEADER_BYTES;
+        let sent_at = self.hosts[from.index()].uplink.pass(self.now, len);
+        let Some(passed_at) = sent_at.and_then(|at| self.network.pass_cables(from, owner.host, at, len)) else {
             self.tally.queue_lost += 1;
             return;
         };
-        let at = self.now + delay + on_cable;
+        let at = passed_at + delay;
         let pushed = match passage {
             Passage::Lost => {
                 self.tally.lost += 1;

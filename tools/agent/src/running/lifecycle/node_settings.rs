@@ -60,7 +60,7 @@ fn trial_params(settings: &Settings) -> Result<Params, Failure> {
 
 fn params_with(settings: &Settings, sealing: Option<Sealing>) -> Result<Params, Failure> {
     // A burst then needs no second copy in the queue from the event loop, which has room for the longest payloads.
-    let mut params = settings.params()?.with_waiting_rumors();
+    let mut params = settings.params()?;
     if let Some(label) = &settings.accept_cluster {
         params = params.with_accepted_cluster(label);
     }

@@ -84,7 +84,7 @@ pub fn section(section: Section<'_>) -> Vec<Record> {
             behind(range, members::claims(listing.claims))
         }
         Section::Want(wants) => wants.iter().map(|raw| Record::default().hex("id", raw.get())).collect(),
-        Section::Rumors(rumors) => rumors.map(|r| rumors::rumor(&r)).collect(),
+        Section::Rumors(rumors) => rumors.flat_map(rumors::batch).collect(),
         Section::RumorDigests(digests) => digests.iter().map(|raw| rumors::digest(&raw.get())).collect(),
         Section::RumorFeedback(ids) | Section::RumorWants(ids) => {
             ids.iter().map(|raw| rumors::ids(&raw.get())).collect()

@@ -1,20 +1,23 @@
 //! Formats the records about rumors: the rumors themselves, and which of them a node has or lacks.
 
-use bruit::internals::wire::{Digest, RawRumorSync, Rumor, RumorIds};
+use bruit::internals::wire::{Batch, Digest, RawRumorSync, RumorIds};
 
 use super::{Record, nonce};
 
-pub(super) fn rumor(rumor: &Rumor<'_>) -> Record {
-    Record::default()
-        .hex("origin", rumor.id.origin)
-        .hex("boot", format_args!("........{:08x}", rumor.id.boot))
-        .with("sequence", rumor.id.sequence)
-        .hex("topic", rumor.topic)
-        .with("class", rumor.class.name())
-        .with("asks", rumor.asks)
-        .with("age_us", rumor.age_us)
-        .with("hops", rumor.hops)
-        .with("bytes", rumor.payload.len())
+/// Returns a record for each rumor of a batch.
+pub(super) fn batch(batch: Batch<'_>) -> impl Iterator<Item = Record> {
+    (batch.id.sequence..).zip(batch.contents).map(move |(sequence, (topic, payload))| {
+        Record::default()
+            .hex("origin", batch.id.origin)
+            .hex("boot", format_args!("........{:08x}", batch.id.boot))
+            .with("sequence", sequence)
+            .hex("topic", topic)
+            .with("class", batch.class.name())
+            .with("asks", batch.asks)
+            .with("age_us", batch.age_us)
+            .with("hops", batch.hops)
+            .with("bytes", payload.len())
+    })
 }
 
 pub(super) fn digest(digest: &Digest) -> Record {
@@ -31,7 +34,9 @@ pub(super) fn ids(ids: &RumorIds) -> Record {
     Record::default()
         .hex("origin", ids.origin)
         .hex("boot", format_args!("........{:08x}", ids.boot))
-        .with("sequences", ids.sequences().collect::<Vec<_>>())
+        .with("first", ids.base + 1)
+        .with("last", ids.last())
+        .with("grafts", ids.grafts)
 }
 
 pub(super) fn sync(raw: &RawRumorSync) -> Record {

@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
-use bruit::internals::wire::{Binding, Header, Rumor, Writer};
+use bruit::internals::wire::{Batch, Binding, Header, RUMOR_HEAD, Writer, contents_of};
 use bruit::net::Handle;
 use bruit::{Class, ClusterKey, NodeId, RumorId, Topic};
 use bruit_agent::nodes::LOOPBACK;
@@ -91,8 +91,9 @@ impl Feed {
                 let (origin, sequence) = &mut self.publishers[self.last];
                 *sequence += 1;
                 let id = RumorId { origin: *origin, boot: 1, sequence: *sequence };
-                let rumor =
-                    Rumor { id, topic, class: Class::Urgent, age_us: 0, hops: 1, asks: false, payload: &payload };
+                let mut room = [0; RUMOR_HEAD + PAYLOAD];
+                let contents = contents_of(&mut room, [(topic, &payload[..])]);
+                let rumor = Batch { id, class: Class::Urgent, age_us: 0, hops: 1, asks: false, contents };
                 assert!(rumor.write(&mut writer), "so many fit");
             }
             len = writer.finish(&self.binding);

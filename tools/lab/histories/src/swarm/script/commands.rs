@@ -199,16 +199,18 @@ impl Interpreter {
         })
     }
 
-    /// Publishes up to `count` rumors of different lengths, until the node refuses one.
+    /// Publishes up to `count` rumors of different lengths as one burst, until the node refuses one.
     fn publish(&mut self, host: HostId, class: Class, count: u8) -> Outcome {
-        for nth in 0..count {
-            let publication = Publication { topic: Topic::new("swarm"), class, payload: &[nth; 255][..nth.into()] };
-            let published = self.stage.world.publish(host, publication);
-            if published.is_err() {
-                return Outcome { is_in_vain: nth == 0, ..Outcome::of(published) };
+        self.stage.world.in_one_round(host, |world| {
+            for nth in 0..count {
+                let payload = &[nth; 255][..nth.into()];
+                let published = world.publish(host, Publication { topic: Topic::new("swarm"), class, payload });
+                if published.is_err() {
+                    return Outcome { is_in_vain: nth == 0, ..Outcome::of(published) };
+                }
             }
-        }
-        Outcome::default()
+            Outcome::default()
+        })
     }
 
     /// Writes keys that belong to one node. Prints no refusal.
