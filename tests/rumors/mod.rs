@@ -13,6 +13,7 @@ mod order;
 mod publishers;
 mod refused;
 mod restless;
+mod slow_members;
 mod start;
 mod steps;
 mod storm;
