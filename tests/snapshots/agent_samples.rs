@@ -1,6 +1,6 @@
 //! Opens the folders that real agents of earlier commits have written, which every later version must open whole.
 //!
-//! `folders/1/README.md` lists the commands that were played. The expected values follow from these commands. Never
+//! The `README.md` of each format in `folders` lists the commands that were played. The expected values follow from these commands. Never
 //! change one to make a test pass, and never replace a folder.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,9 +8,10 @@ use std::fs;
 use std::path::Path;
 
 use bruit::folder::{FILES, Folder};
+use bruit::seal::Key;
 use bruit::{Config, Limits, MergeRule, NodeId, Notice, Profile, SharedOp, SharedWrite, Span, Voters};
 
-use super::support::{Files, Net, START, Setup, attribute, shared, value};
+use super::support::{Files, Net, START, Setup, attribute, shared, snapshot, value};
 use crate::common::params::params_with;
 
 const HOSTS: [usize; 3] = [0, 1, 2];
@@ -28,16 +29,38 @@ struct Sample {
     ended_ms: u64,
     state_keys: u32,
     voters: Option<Voters>,
+    /// Whether the agents had the encryption key of the bytes 0 to 31.
+    is_sealed: bool,
     /// Returns the contents of the folders of some hosts together, after a downtime.
     contents: fn(&[usize], Span) -> Contents,
 }
 
-const FOLDS: Sample =
-    Sample { dir: "folds", ended_ms: 1_799_403_383_956, state_keys: 128, voters: Voters::new(3), contents: folds };
-const MIXED: Sample =
-    Sample { dir: "mixed", ended_ms: 1_799_403_598_720, state_keys: 256, voters: None, contents: mixed };
+const FOLDS: Sample = Sample {
+    dir: "1/folds",
+    ended_ms: 1_799_403_383_956,
+    state_keys: 128,
+    voters: Voters::new(3),
+    is_sealed: false,
+    contents: folds,
+};
+const MIXED: Sample = Sample {
+    dir: "1/mixed",
+    ended_ms: 1_799_403_598_720,
+    state_keys: 256,
+    voters: None,
+    is_sealed: false,
+    contents: mixed,
+};
 const MIXED_FOLDED: Sample =
-    Sample { dir: "mixed-folded", ended_ms: 1_799_403_732_241, contents: mixed_folded, ..MIXED };
+    Sample { dir: "1/mixed-folded", ended_ms: 1_799_403_732_241, contents: mixed_folded, ..MIXED };
+const FORMAT_2: Sample = Sample {
+    dir: "2",
+    ended_ms: 1_799_550_709_497,
+    is_sealed: true,
+    state_keys: 128,
+    voters: Voters::new(3),
+    contents: format_2,
+};
 
 /// The expected values of all keys that were ever written.
 #[derive(Default)]
@@ -189,6 +212,37 @@ fn mixed_folded(_: &[usize], down: Span) -> Contents {
     all
 }
 
+fn format_2(hosts: &[usize], down: Span) -> Contents {
+    let mut all = Contents::default();
+    for nth in 0..16 {
+        all.add(&format!("f{nth}"), 6 * (nth + 1));
+    }
+    all.add("f0", 100);
+    all.add("counter", 40 + 2 - 12);
+    all.insert("set", &["b", "c", "d"]);
+    all.set("conflict", MergeRule::Conflict, "left|right");
+    all.set("plain", MergeRule::Conflict, "one");
+    all.set("latest", MergeRule::Latest, "second");
+    all.set("max", MergeRule::Max, "9");
+    all.set("min", MergeRule::Min, "3");
+    all.unset(&["f1", "unset-value", "unset-counter", "unset-set", "expired"]);
+    all.set_unless_expired("covered", HOUR, down);
+    all.set_unless_expired("hour", HOUR, down);
+    all.set_unless_expired("month", MONTH, down);
+    all.attributes =
+        vec![("n0", "rack", Some("r0")), ("n1", "rack", Some("r1")), ("n2", "rack", Some("r2")), ("n1", "load", None)];
+
+    // The writes after n2 had left.
+    if hosts != [2] {
+        all.add("counter", 100);
+        all.remove("set", "b");
+        all.set("plain", MergeRule::Conflict, "two");
+        all.set("max", MergeRule::Max, "11");
+        all.unset(&["f2"]);
+    }
+    all
+}
+
 /// Nodes that were started from the folders of a sample, and the values that they must show.
 struct Opened {
     net: Net,
@@ -208,11 +262,15 @@ impl Sample {
         if let Some(voters) = self.voters.clone() {
             params = params.with_voters(voters);
         }
+        if self.is_sealed {
+            let key = Key::from_bytes(&core::array::from_fn(|at| at as u8));
+            params = params.with_sealing(key.into()).expect("rumors are short enough");
+        }
         Setup { seeds: Vec::new(), params, ..Setup::of(host) }
     }
 
     fn files(&self, host: usize) -> Files {
-        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/snapshots/folders/1/{}/n{host}", self.dir));
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/snapshots/folders/{}/n{host}", self.dir));
         let all = FILES.iter().map(|name| (*name, fs::read(dir.join(name)).expect("it is committed"))).collect();
         Files { all, ..Files::default() }
     }
@@ -381,11 +439,45 @@ fn the_folders_with_folds_agree_and_take_writes() {
 }
 
 #[test]
-fn each_folder_with_folds_has_the_seats() {
+fn each_folder_of_a_voter_has_the_seats() {
     let voters = BTreeSet::from(["n0", "n1", "n2"].map(NodeId::from_name));
+    for sample in [FOLDS, FORMAT_2] {
+        for host in HOSTS {
+            let mut opened = sample.open(&[host], DOWNTIMES[0], 0);
+            assert_eq!(BTreeSet::from_iter(opened.net.node(host).seated_voters().iter().copied()), voters);
+        }
+    }
+}
+
+#[test]
+fn each_folder_of_format_2_opens_alone() {
+    FORMAT_2.check_each_alone();
+}
+
+#[test]
+fn the_folders_of_format_2_agree_and_take_writes() {
+    FORMAT_2.check_together();
+}
+
+/// A node shows the ends of publishers only to members that have missed them, and in its next snapshot.
+#[test]
+fn each_folder_of_format_2_has_the_ends_of_publishers() {
+    const LAST_RUMOR: u8 = 30;
     for host in HOSTS {
-        let mut opened = FOLDS.open(&[host], DOWNTIMES[0], 0);
-        assert_eq!(BTreeSet::from_iter(opened.net.node(host).seated_voters().iter().copied()), voters);
+        let mut opened = FORMAT_2.open(&[host], DOWNTIMES[0], 0);
+        opened.settle_and_check("after the node has founded a cluster");
+        let now = opened.net.now();
+        let (stored, mut ends) = (snapshot(opened.net.node(host), now), BTreeMap::new());
+        let mut rest = &stored[..];
+        while let Some((&[kind, len @ ..], after)) = rest.split_first_chunk::<5>() {
+            let body;
+            (body, rest) = after.split_at(u32::from_le_bytes(len) as usize);
+            if kind == LAST_RUMOR && body[12] > 0 {
+                ends.insert(u64::from_le_bytes(*body.first_chunk().expect("an origin")), body[12]);
+            }
+        }
+        let expected = [("p", 3), ("n0", 2)].map(|(name, sequence)| (NodeId::from_name(name).as_u64(), sequence));
+        assert_eq!(ends, expected.into(), "at n{host}");
     }
 }
 

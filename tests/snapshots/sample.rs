@@ -162,9 +162,10 @@ fn every_sample_folder_opens_whole() {
     if let Some(name) = std::env::var_os("BRUIT_WRITE_SAMPLE") {
         write_folder(&root.join(name));
     }
-    assert!(root.join("1").is_dir());
-    for entry in fs::read_dir(root).expect("it is committed") {
-        let dir = entry.expect("it is readable").path();
+    assert!(root.join("1").join(FILES[0]).is_file());
+    // The samples of agents have a folder for each, and their own tests.
+    let dirs = fs::read_dir(root).expect("it is committed").map(|entry| entry.expect("it is readable").path());
+    for dir in dirs.filter(|dir| dir.join(FILES[0]).is_file()) {
         for names in [&FILES[..], &FILES[..1], &FILES[1..]] {
             check(&dir, names);
         }
