@@ -10,7 +10,7 @@
 //! soak/      a long test with random requests and faults, which checks rumors, deaths and agreement
 //! burst/     clients that send and count a burst of messages
 //! race/      bruit beside other systems, and the tables of the documents that compare them
-//! bin/       `bruit-client`, the program that embeds bruit in the race
+//! bin/       `bruit-client`, the program that embeds bruit in the race, and `floor`, the least that a stream can cost
 //! guest      a member that records the datagrams that it sends
 //! network    hosts in network namespaces that lose datagrams and can be cut off
 //! delay      a switch that delays datagrams, for kernels without netem

@@ -146,6 +146,17 @@ impl Network {
         nft(&self.namespace(0), &format!("flush chain inet lab in\n{}", links.iter().map(rule).collect::<String>()))
     }
 
+    /// Lets several packets of UDP or TCP pass from host to host as one, as network cards with offloads do. Use this only
+    /// without loss, which would then hit all of them together.
+    ///
+    /// # Errors
+    /// If `ip` fails.
+    pub fn allow_offloads(&self) -> Result<(), Failure> {
+        let allow = |host| ip(&["-n", &self.namespace(host), "link", "set", "eth0", "gso_max_segs", "65535"]).map(drop);
+        // The first namespace is that of the switch.
+        (0..self.namespaces.len() - 1).try_for_each(allow)
+    }
+
     /// Changes the share of packets that each host loses, and sets the count of [`Network::lost`] to 0.
     ///
     /// # Errors

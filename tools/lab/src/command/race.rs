@@ -14,7 +14,7 @@ use crate::network::Network;
 use crate::race::pages::Pages;
 use crate::race::systems::System;
 use crate::race::table::Table;
-use crate::race::{Race, bursts, embedded, libraries, membership, messages};
+use crate::race::{Race, bursts, embedded, libraries, membership, messages, rates};
 use crate::report::Report;
 
 /// The defaults of `--runs` and `--seconds`. The streams have lower ones, since there are more than a hundred of them.
@@ -22,6 +22,7 @@ const RUNS: usize = 5;
 const SECONDS: u64 = 10;
 const STREAM_RUNS: usize = 3;
 const STREAM_SECONDS: u64 = 4;
+const FLOOD_SECONDS: u64 = 1;
 
 /// The arguments of `bruit-lab race`.
 #[derive(Debug, clap::Args)]
@@ -32,7 +33,7 @@ pub struct Args {
         long,
         value_name = "PARTS",
         value_delimiter = ',',
-        default_value = "membership,burst,libraries,messages,embedded"
+        default_value = "membership,burst,libraries,messages,embedded,rates"
     )]
     only: Vec<Part>,
     /// Write the tables and the plot into README.md and docs/ of the checkout in this folder
@@ -48,10 +49,13 @@ pub struct Args {
     #[arg(long, value_delimiter = ',', default_value = "1,8,32")]
     #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=64))]
     receivers: Vec<usize>,
-    /// The number of runs of each measurement [default: 5, and 3 for messages and embedded]
+    /// The rows of the rates, separated by commas. 4x3:64 has 4 publishers, each with 3 receivers, and 64 bytes
+    #[arg(long, value_delimiter = ',', default_value = rates::CASES)]
+    cases: Vec<rates::Case>,
+    /// The number of runs of each measurement [default: 5, and 3 for messages, embedded and rates]
     #[arg(long, value_parser = runs())]
     runs: Option<usize>,
-    /// The length of a steady stream. The other measurements are longer or shorter in proportion [default: 10, and 4 for messages and embedded]
+    /// The length of a steady stream. The other measurements are longer or shorter in proportion [default: 10, 4 for messages and embedded, and 1 for rates]
     #[arg(long, value_parser = RangedU64ValueParser::<u64>::new().range(1..=60))]
     seconds: Option<u64>,
     /// The program `bruit` [default: the one beside this program]
@@ -69,6 +73,9 @@ pub struct Args {
     /// The program `zenoh-client` of benches/zenoh [default: the one beside this program]
     #[arg(long, value_name = "PATH")]
     zenoh: Option<PathBuf>,
+    /// The program `floor` [default: the one beside this program]
+    #[arg(long, value_name = "PATH")]
+    floor: Option<PathBuf>,
     /// The program `peers` of benches/peers [default: the one beside this program]
     #[arg(long, value_name = "PATH")]
     libraries: Option<PathBuf>,
@@ -86,6 +93,8 @@ enum Part {
     Libraries,
     /// Beside Zenoh, both as libraries: ages and rates, with and without encryption (needs root)
     Embedded,
+    /// Beside Zenoh and the floor: the highest rates, by size, publishers and receivers (needs root)
+    Rates,
 }
 
 impl Part {
@@ -95,6 +104,7 @@ impl Part {
             Self::Burst | Self::Messages => messages::SYSTEMS,
             Self::Libraries => &[System::Libraries],
             Self::Embedded => embedded::SYSTEMS,
+            Self::Rates => rates::SYSTEMS,
         }
     }
 
@@ -106,6 +116,7 @@ impl Part {
             Self::Messages => &[messages::BLOCK],
             Self::Libraries => &["foca", "chitchat"],
             Self::Embedded => &[embedded::BLOCK],
+            Self::Rates => &[rates::BLOCK],
         }
     }
 }
@@ -171,6 +182,7 @@ fn find_programs(args: &Args, race: &mut Race, results: &mut Results) -> Result<
         (System::Serf, &args.serf),
         (System::Nats, &args.nats),
         (System::Zenoh, &args.zenoh),
+        (System::Floor, &args.floor),
         (System::Libraries, &args.libraries),
     ];
     for (system, path) in given {
@@ -190,7 +202,7 @@ fn find_programs(args: &Args, race: &mut Race, results: &mut Results) -> Result<
 
 /// Runs the parts in network namespaces.
 fn run_streams(args: &Args, race: &mut Race, results: &mut Results) -> Result<(), Failure> {
-    let parts = [(Part::Messages, messages::BLOCK), (Part::Embedded, embedded::BLOCK)];
+    let parts = [(Part::Messages, messages::BLOCK), (Part::Embedded, embedded::BLOCK), (Part::Rates, rates::BLOCK)];
     let chosen: Vec<_> = parts.into_iter().filter(|(part, _)| args.only.contains(part)).collect();
     if chosen.is_empty() {
         return Ok(());
@@ -213,6 +225,10 @@ fn run_streams(args: &Args, race: &mut Race, results: &mut Results) -> Result<()
         let measured = embedded::run(race, &receivers)?;
         results.add(&measured.table)?;
         results.report.key("embedded_streams", measured.streams);
+    }
+    if args.only.contains(&Part::Rates) {
+        race.seconds = args.seconds.unwrap_or(FLOOD_SECONDS);
+        results.add(&rates::run(race, &args.cases)?)?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! membership, bursts, messages, embedded,   the parts of the race; each returns tables
-//! libraries
+//! rates, libraries
 //! streams                                   the measurements that `messages` and `embedded` share
 //! systems/                                  starts bruit, Serf, NATS and Zenoh, and acts as their clients
 //! table                                     figures of several systems, and which one leads
@@ -16,6 +16,7 @@ pub(crate) mod libraries;
 pub(crate) mod membership;
 pub(crate) mod messages;
 pub(crate) mod pages;
+pub(crate) mod rates;
 pub(crate) mod streams;
 pub(crate) mod systems;
 pub(crate) mod table;

@@ -14,6 +14,9 @@ const LEAD_OF_ONE_RUN: f64 = 1.25;
 /// The cell of a system that has no figure.
 pub(crate) const NOT_RUN: &str = "not run";
 
+/// The name of a column that shows what the machine permits. It takes no part in the race, so it never leads.
+pub(crate) const REFERENCE: &str = "floor";
+
 /// The kind of a figure. Less is better, except for a `Gain`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unit {
@@ -74,8 +77,8 @@ impl Row {
                     .zip(self.median(theirs))
                     .is_some_and(|(ours, theirs)| is_better(ours, theirs, lead))
         };
-        let systems = || self.runs.keys().copied();
-        systems().find(|ours| self.runs.len() > 1 && systems().all(|theirs| theirs == *ours || beats(ours, theirs)))
+        let systems = || self.runs.keys().copied().filter(|system| *system != REFERENCE);
+        systems().find(|ours| systems().count() > 1 && systems().all(|theirs| theirs == *ours || beats(ours, theirs)))
     }
 
     fn cell(&self, system: &str, mark: &str) -> String {
@@ -114,7 +117,7 @@ impl Table {
 
     /// Returns the table for a terminal, with a line for each figure.
     pub(crate) fn text(&self) -> output::Table {
-        let mut table = output::Table::new(&["", ">", ">", ">"][..=self.systems.len()]);
+        let mut table = output::Table::new(&["", ">", ">", ">", ">"][..=self.systems.len()]);
         table.text_row([self.corner.as_str()].into_iter().chain(self.systems.iter().copied()));
         for row in &self.rows {
             let title = if row.group.is_empty() { row.title.clone() } else { format!("{}; {}", row.group, row.title) };

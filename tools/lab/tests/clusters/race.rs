@@ -80,3 +80,19 @@ fn wrong_arguments_are_explained_before_the_race() {
         assert!(!out.status.success() && said.contains(advice), "{args:?}: {said}");
     }
 }
+
+#[test]
+fn floods_arrive_whole_through_bruit_and_the_floor() {
+    if let Some(why) = Network::unavailable_because() {
+        return crate::not_run::not_run(&why);
+    }
+    let args = "race --only rates --cases 1x2:1000,2x1:64 --runs 1 --json";
+    let out = Command::new(LAB).args(args.split(' ')).output().expect("it runs");
+    let printed = String::from_utf8_lossy(&out.stdout);
+    assert!(out.status.success(), "{printed}{}", String::from_utf8_lossy(&out.stderr));
+    let document: Value = serde_json::from_str(&printed).expect("one document");
+    let has_rate = |row: usize, system: &str| {
+        document["tables"]["rates"]["rows"][row]["systems"][system]["median"].as_f64() > Some(0.0)
+    };
+    assert!(has_rate(0, "bruit") && has_rate(0, "floor") && has_rate(1, "bruit"), "{document}");
+}

@@ -2,6 +2,7 @@
 //! in `benches/zenoh` does the same with Zenoh.
 #![forbid(unsafe_code)]
 
+mod flood;
 mod harness;
 
 use std::sync::Arc;
@@ -14,6 +15,9 @@ use harness::{Result, Setup, Subscriber};
 const TOPIC: &str = "race";
 
 fn main() -> Result<()> {
+    if let Some(setup) = flood::Setup::of_process()? {
+        return take_part_in_floods(&setup);
+    }
     harness::main(concat!("bruit ", env!("CARGO_PKG_VERSION")), |setup| {
         let (node, topic) = (start(setup)?, Topic::new(TOPIC));
         if setup.own != setup.publisher {
@@ -23,6 +27,17 @@ fn main() -> Result<()> {
             harness::publish(|payloads| Ok(payloads.iter().try_for_each(publish)?))
         }
     })
+}
+
+fn take_part_in_floods(setup: &flood::Setup) -> Result<()> {
+    let node = start(&Setup { own: setup.own(), publisher: setup.addrs[0], secrets: setup.secrets.clone() })?;
+    let (topic, counter) = (Topic::new(TOPIC), Arc::new(flood::Counter::new(setup)));
+    if setup.receives() {
+        let counter = Arc::clone(&counter);
+        // The lab finds losses by the counts.
+        read(&node, topic, move |payload| counter.count(payload), |_| {})?;
+    }
+    flood::serve(setup, &counter, |payload: &[u8]| Ok(node.publish(topic, Class::Urgent, payload).map(drop)?))
 }
 
 /// Starts a node with the default settings.
@@ -35,25 +50,36 @@ fn start(setup: &Setup) -> Result<Handle> {
     if node.wait_joined(Duration::from_secs(60)) { Ok(node) } else { Err("the node has not joined".into()) }
 }
 
-/// Reads the rumors in the order of their publication, as TCP delivers those of Zenoh.
 fn subscribe(node: &Handle, topic: Topic) -> Result<()> {
-    node.subscribe(Some(topic), Order::Origin)?;
     let subscriber = Arc::new(Subscriber::new());
+    let (of_rumors, of_losses) = (Arc::clone(&subscriber), Arc::clone(&subscriber));
+    read(node, topic, move |payload| of_rumors.count(payload), move |lost| of_losses.tally().heard.lost += lost)?;
+    subscriber.serve()
+}
+
+/// Starts threads that read the rumors in the order of their publication, as TCP delivers those of Zenoh.
+fn read(
+    node: &Handle,
+    topic: Topic,
+    on_rumor: impl Fn(&[u8]) + Clone + Send + 'static,
+    on_loss: impl Fn(u64) + Clone + Send + 'static,
+) -> Result<()> {
+    node.subscribe(Some(topic), Order::Origin)?;
     for reader in node.rumor_readers() {
-        let (subscriber, mut spare) = (Arc::clone(&subscriber), Vec::new());
+        let (on_rumor, on_loss, mut spare) = (on_rumor.clone(), on_loss.clone(), Vec::new());
         std::thread::spawn(move || {
             while let Some(delivery) = reader.next_reusing(Duration::MAX, &mut spare) {
                 match delivery {
                     Delivery::Rumor(rumor) => {
-                        subscriber.count(&rumor.payload);
+                        on_rumor(&rumor.payload);
                         spare = rumor.payload;
                     }
-                    Delivery::Lost { from, to, .. } => subscriber.tally().heard.lost += to + 1 - from,
-                    Delivery::Resync { lost } => subscriber.tally().heard.lost += lost,
+                    Delivery::Lost { from, to, .. } => on_loss(to + 1 - from),
+                    Delivery::Resync { lost } => on_loss(lost),
                     Delivery::Reread { .. } => {}
                 }
             }
         });
     }
-    subscriber.serve()
+    Ok(())
 }

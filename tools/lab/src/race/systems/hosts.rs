@@ -42,6 +42,11 @@ impl Hosts<'_> {
         })
     }
 
+    /// Returns a free address of each host.
+    pub(super) fn one_addr_each(&self) -> Result<Vec<SocketAddr>, Failure> {
+        (0..self.count).map(|host| self.free_addrs(host).map(|[addr]| addr)).collect()
+    }
+
     /// Returns a command that runs a program on a host.
     pub(super) fn command(&self, host: usize, program: &Path) -> Command {
         process::command(self.location(host).namespace.as_deref(), program)

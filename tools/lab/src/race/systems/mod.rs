@@ -2,6 +2,7 @@
 
 mod agents;
 mod embedded;
+mod flooded;
 mod hosts;
 mod nats;
 mod peer;
@@ -14,6 +15,7 @@ use std::time::Duration;
 pub(crate) use agents::{Bruit, Options};
 use bruit_agent::terminal::failure::Failure;
 use embedded::Embedded;
+pub(crate) use flooded::Flooded;
 pub(crate) use hosts::Hosts;
 pub(crate) use peer::Peer;
 pub(crate) use serf::Serf;
@@ -38,6 +40,8 @@ pub(crate) enum System {
     Serf,
     Nats,
     Zenoh,
+    /// The program `floor`, which shows the least that a stream can cost.
+    Floor,
     /// The program in `benches/peers`.
     Libraries,
 }
@@ -56,6 +60,7 @@ impl System {
             Self::Serf => "Serf",
             Self::Nats => "NATS",
             Self::Zenoh => "Zenoh",
+            Self::Floor => super::table::REFERENCE,
             Self::Libraries => "foca and chitchat",
         }
     }
@@ -69,6 +74,7 @@ impl System {
         match self {
             Self::Bruit => ["bruit", "--bin", "build it with `cargo build --release -p bruit-cli`"],
             Self::Embedded => ["bruit-client", "--client", "build it with `cargo build --release -p bruit-lab`"],
+            Self::Floor => ["floor", "--floor", "build it with `cargo build --release -p bruit-lab`"],
             Self::Serf => ["serf", "--serf", "install Debian's package `serf`"],
             Self::Nats => ["nats-server", "--nats", "install Debian's package `nats-server`"],
             Self::Zenoh => [
@@ -97,7 +103,7 @@ impl System {
             (None, Self::Serf | Self::Nats) => std::env::var_os("PATH").and_then(|all| {
                 std::env::split_paths(&all).map(|folder| folder.join(file)).find(|path| path.is_file())
             }),
-            (None, Self::Bruit | Self::Embedded | Self::Zenoh | Self::Libraries) => {
+            (None, Self::Bruit | Self::Embedded | Self::Zenoh | Self::Floor | Self::Libraries) => {
                 std::env::current_exe().ok().map(|own| own.with_file_name(file)).filter(|path| path.is_file())
             }
         };
@@ -188,7 +194,9 @@ impl<'a> Lane<'a> {
             System::Bruit => Box::new(Bruit::start(path, hosts, self.options)?.joined()?),
             System::Nats => Box::new(nats::Nats::start(path, hosts)?),
             System::Embedded | System::Zenoh => Box::new(Embedded::start(self.system, path, hosts, self.is_encrypted)?),
-            System::Serf | System::Libraries => return Err(Failure::because("this system takes no bursts")),
+            System::Serf | System::Floor | System::Libraries => {
+                return Err(Failure::because("this system takes no bursts"));
+            }
         };
         interrupt::sleep(Duration::from_secs(1), |_| {})?;
         cluster.send(&Burst { rate: 200, ..Burst::at_once(100, SIZE, PATIENCE.as_secs()) })?;

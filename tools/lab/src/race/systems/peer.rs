@@ -47,12 +47,21 @@ impl Peer {
 
     /// Skips all lines up to one that `parse` accepts.
     pub(crate) fn find<T>(&self, within: Duration, parse: impl Fn(&str) -> Option<T>) -> Result<T, Failure> {
+        self.find_timed(within, parse).map(|(_, found)| found)
+    }
+
+    /// Like [`Peer::find`], but also returns when the line has arrived.
+    pub(super) fn find_timed<T>(
+        &self,
+        within: Duration,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Result<(Instant, T), Failure> {
         let (began, mut last) = (Instant::now(), String::new());
         while began.elapsed() < within {
             interrupt::check()?;
             match self.lines.recv_timeout(Duration::from_millis(250)) {
-                Ok((_, line)) => match parse(&line) {
-                    Some(found) => return Ok(found),
+                Ok((at, line)) => match parse(&line) {
+                    Some(found) => return Ok((at, found)),
                     None => last = line,
                 },
                 Err(RecvTimeoutError::Timeout) => {}
