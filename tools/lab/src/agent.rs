@@ -127,7 +127,19 @@ impl AgentProcess {
     /// # Errors
     /// If no answer comes. If the agent has ended, the message says how.
     pub fn ask(&mut self, request: &Value) -> Result<Value, Failure> {
-        self.connection().and_then(|connection| exchange(connection, request)).map_err(|error| {
+        self.ask_at_once(request, 1).map(|mut answers| answers.remove(0))
+    }
+
+    /// Like [`Self::ask`], but sends the request several times in one write.
+    ///
+    /// # Errors
+    /// If an answer does not come.
+    pub fn ask_at_once(&mut self, request: &Value, times: usize) -> Result<Vec<Value>, Failure> {
+        let burst = |connection: &mut BufReader<UnixStream>| {
+            connection.get_mut().write_all(format!("{request}\n").repeat(times).as_bytes())?;
+            (0..times).map(|_| receive(connection)).collect()
+        };
+        self.connection().and_then(burst).map_err(|error| {
             let mut cause = format!("asking {} {request}: {error}", self.control.display());
             std::thread::sleep(ENDS_WITHIN);
             if let Some(status) = self.process.status() {
@@ -176,6 +188,10 @@ fn send(connection: &mut BufReader<UnixStream>, request: &Value) -> io::Result<(
 
 fn exchange(connection: &mut BufReader<UnixStream>, request: &Value) -> io::Result<Value> {
     send(connection, request)?;
+    receive(connection)
+}
+
+fn receive(connection: &mut BufReader<UnixStream>) -> io::Result<Value> {
     let mut line = String::new();
     connection.read_line(&mut line)?;
     Ok(serde_json::from_str(&line)?)

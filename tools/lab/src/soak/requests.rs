@@ -29,6 +29,8 @@ pub const FACTOR_MAX: f64 = 10.0;
 const RATE_LASTS: Duration = Duration::from_secs(15);
 /// The most rumors that are published before other things get their turn.
 const RUMORS_AT_ONCE: usize = 32;
+/// One publication in this many is a burst of as many rumors, which travel in batches.
+const BURST: usize = 40;
 
 /// The instance that has accepted a write, and the time of the request.
 type Written = (usize, Duration);
@@ -124,8 +126,16 @@ impl Requests {
         let class = ["urgent", "normal", "bulk"][self.rng.below(3) as usize];
         let payload = "x".repeat(self.rng.below(200) as usize);
         let request = json!({ "cmd": "publish", "topic": "soak", "class": class, "payload": payload });
-        if let Some(((instance, at), answer)) = self.ask("publish", &request, fleet, record)? {
-            record.ledger.published(instance, (boot(&answer), answer["sequence"].as_u64().unwrap_or_default()), at);
+        let times = if self.rng.below(BURST as u32) == 0 { BURST } else { 1 };
+        let (running, at) = (fleet.running(), record.now());
+        let Some(&seat) = running.get(self.rng.next_u32() as usize % running.len().max(1)) else { return Ok(()) };
+        let answers = fleet.process(seat).map(|process| process.ask_at_once(&request, times)).transpose()?;
+        for answer in answers.into_iter().flatten() {
+            record.count("publish");
+            if !record.is_refused("publish", &answer) {
+                let rumor = (boot(&answer), answer["sequence"].as_u64().unwrap_or_default());
+                record.ledger.published(fleet.agents[&seat].instance, rumor, at);
+            }
         }
         Ok(())
     }
