@@ -23,7 +23,7 @@ const WINDOW: Span = Span::secs(1);
 /// So many pings in a window show that probes cause each other. Fast suspicion sends at most 2,000.
 const PINGS_MAX: u32 = 3_000;
 /// The kinds of messages that nodes send regardless of the limits per second.
-const EXEMPT: [u8; 8] = [
+const EXEMPT: [u8; 10] = [
     Kind::Ping.code(),
     Kind::Ack.code(),
     Kind::PingRequest.code(),
@@ -32,6 +32,8 @@ const EXEMPT: [u8; 8] = [
     ExtensionKind::VoteRequest.code(),
     ExtensionKind::Vote.code(),
     ExtensionKind::Seating.code(),
+    ExtensionKind::Poll.code(),
+    ExtensionKind::Report.code(),
 ];
 
 /// The limits of each node, and the traffic that it has sent in the present window of one second.
