@@ -257,9 +257,13 @@ fn flood_through(trunk: Cable, latency: Span) -> (f64, f64) {
 
 #[test]
 fn a_flood_fills_a_link_between_zones_and_sends_little_more() {
-    for (megabits, queue_bytes, millis) in [(20, 50_000, 1), (20, 1 << 20, 10), (100, 500_000, 20), (5, 10_000, 50)] {
+    // The queue of the last one holds a sixth of what is under way, so each loss leaves the link idle for a while.
+    for (megabits, queue_bytes, millis, least) in
+        [(20, 50_000, 1, 0.6), (20, 1 << 20, 10, 0.6), (100, 500_000, 20, 0.6), (5, 10_000, 50, 0.4)]
+    {
         let trunk = Cable { bytes_per_second: megabits * 125_000, queue_bytes };
         let (filled, dropped) = flood_through(trunk, Span::millis(millis));
-        assert!(filled > 0.6 && dropped < 0.08, "{trunk:?}, {millis} ms: {filled} filled, {dropped} dropped");
+        println!("{trunk:?}, {millis} ms: {filled:.2} filled, {dropped:.3} dropped");
+        assert!(filled > least && dropped < 0.08, "{trunk:?}, {millis} ms: {filled} filled, {dropped} dropped");
     }
 }

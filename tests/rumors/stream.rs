@@ -133,5 +133,6 @@ fn only_a_pause_in_a_stream_causes_probes() {
         (world.tally().sent - before) as f64 / 1_000.0
     };
     let (dense, sparse) = (datagrams_per_rumor(Span::millis(1)), datagrams_per_rumor(Span::millis(4)));
-    assert!(dense < 1.1 && (2.9..3.2).contains(&sparse), "{dense} and {sparse}");
+    // The dense stream has no probes, but the polls and reports of its link.
+    assert!(dense < 1.15 && (2.9..3.2).contains(&sparse), "{dense} and {sparse}");
 }

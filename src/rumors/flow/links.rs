@@ -20,6 +20,11 @@ const LANES: usize = 2;
 
 const _: () = assert!(LINKS_MAX <= u8::MAX as usize, "a place counts its cursors");
 
+/// Returns the room for links or requests. A node with a small store needs no more of them than it has batches.
+const fn fitting(most: usize, batches: usize) -> usize {
+    if batches < most { batches } else { most }
+}
+
 /// The position of a link in the table.
 pub(crate) type LinkId = u32;
 
@@ -166,13 +171,13 @@ impl Links {
     /// Creates the links of a node whose store has room for `batches` batches.
     pub fn new(batches: usize) -> Self {
         Self {
-            table: Vec::with_capacity(LINKS_MAX),
-            keys: Vec::with_capacity(LINKS_MAX),
+            table: Vec::with_capacity(fitting(LINKS_MAX, batches)),
+            keys: Vec::with_capacity(fitting(LINKS_MAX, batches)),
             peer_loops: PeerLoops::new(),
-            active: SetQueue::new(LINKS_MAX),
+            active: SetQueue::new(fitting(LINKS_MAX, batches)),
             train: 0,
             yields: false,
-            wants: Vec::with_capacity(WANTS_MAX),
+            wants: Vec::with_capacity(fitting(WANTS_MAX, batches)),
             places: Vec::with_capacity(batches),
             ends: [NONE; LANES],
             turn: 0,
@@ -180,9 +185,9 @@ impl Links {
     }
 
     pub const fn memory_bytes(batches: usize) -> usize {
-        LINKS_MAX * (size_of::<Link>() + size_of::<u32>())
-            + SetQueue::<u32>::memory_bytes(LINKS_MAX)
-            + WANTS_MAX * size_of::<Want>()
+        fitting(LINKS_MAX, batches) * (size_of::<Link>() + size_of::<u32>())
+            + SetQueue::<u32>::memory_bytes(fitting(LINKS_MAX, batches))
+            + fitting(WANTS_MAX, batches) * size_of::<Want>()
             + batches * size_of::<Place>()
     }
 
@@ -211,7 +216,7 @@ impl Links {
     pub fn open(&mut self, now: Instant, peer: Peer, boot: BootId) -> Option<LinkId> {
         let id = match self.find(peer) {
             Some(id) => id,
-            None if self.table.len() < LINKS_MAX => {
+            None if self.table.len() < self.table.capacity() => {
                 self.table.push(Link::new(peer, boot, now));
                 self.keys.push(peer.key());
                 self.ids().end - 1
@@ -271,10 +276,10 @@ impl Links {
         if self.wants.iter().any(|it| (it.link, it.origin) == (link, origin) && it.first <= first && last <= it.last) {
             return true;
         }
-        if self.wants.len() == WANTS_MAX {
+        if self.wants.len() == self.wants.capacity() {
             self.wants.retain(|want| want.served_at.is_none());
         }
-        if self.wants.len() == WANTS_MAX || self.get(link).open_wants == WANTS_MAX / 2 {
+        if self.wants.len() == self.wants.capacity() || self.get(link).open_wants == self.wants.capacity() / 2 {
             return false;
         }
         self.wants.push(Want { link, origin, first, next: first, last, is_lacking: false, served_at: None });
@@ -408,7 +413,7 @@ mod tests {
 
     #[test]
     fn only_an_idle_link_makes_room() {
-        let mut links = Links::new(1);
+        let mut links = Links::new(WANTS_MAX);
         for slot in 0..LINKS_MAX as u32 {
             let id = open(&mut links, slot).expect("room");
             links.queue(id, 0, Class::Urgent, false);
@@ -420,7 +425,7 @@ mod tests {
 
     #[test]
     fn a_repeated_request_is_answered_once() {
-        let mut links = Links::new(1);
+        let mut links = Links::new(WANTS_MAX);
         let id = open(&mut links, 1).expect("room");
         for (first, last) in [(5, 9), (6, 9), (6, 10)] {
             assert!(links.add_want(Instant::ZERO, id, OriginSlot::FIRST, first, last));

@@ -21,6 +21,7 @@ use self::links::{LinkId, Links, Peer};
 use self::own::{Amount, OwnWindow};
 use self::streams::{Progress, STREAMS_MAX, Streams, is_fast};
 use super::messages::polls::{POLL_CODE, Poll, REPORT_CODE, RawAck, RawEnds, RawProgress, RawTarget, Report};
+use super::origin_slots;
 use super::origins::{Origins, is_own};
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::Limits;
@@ -55,11 +56,17 @@ pub(crate) struct Flow {
 
 impl Flow {
     pub fn new(limits: &Limits) -> Self {
-        Self { links: Links::new(limits.rumors as usize), streams: Streams::new(), own: OwnWindow::new(limits) }
+        Self {
+            links: Links::new(limits.rumors as usize),
+            streams: Streams::new(origin_slots(limits)),
+            own: OwnWindow::new(limits),
+        }
     }
 
     pub const fn memory_bytes(limits: &Limits) -> usize {
-        Links::memory_bytes(limits.rumors as usize) + Streams::MEMORY_BYTES + OwnWindow::memory_bytes(limits)
+        Links::memory_bytes(limits.rumors as usize)
+            + Streams::memory_bytes(origin_slots(limits))
+            + OwnWindow::memory_bytes(limits)
     }
 
     /// Returns the sequence number up to which this node can send the rumors of an origin.

@@ -319,10 +319,14 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    pub const MEMORY_BYTES: usize = STREAMS_MAX * size_of::<Stream>();
+    /// Creates the list for a node with this many slots for origins.
+    pub fn new(origins: usize) -> Self {
+        let list = Vec::with_capacity(origins.min(STREAMS_MAX));
+        Self { origins: ArrayVec::new_const(), list, judged_at: Instant::ZERO }
+    }
 
-    pub fn new() -> Self {
-        Self { origins: ArrayVec::new_const(), list: Vec::with_capacity(STREAMS_MAX), judged_at: Instant::ZERO }
+    pub const fn memory_bytes(origins: usize) -> usize {
+        (if origins < STREAMS_MAX { origins } else { STREAMS_MAX }) * size_of::<Stream>()
     }
 
     pub fn origins(&self) -> ArrayVec<OriginSlot, STREAMS_MAX> {

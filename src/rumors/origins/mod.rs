@@ -87,10 +87,10 @@ pub struct Origin {
     /// The number of tail loss probes that are still to follow the last rumor that this node has forwarded.
     pub probes_left: u8,
     /// The number of retained batches that are not delivered yet, because an earlier rumor is missing.
-    pub held: u32,
+    pub held: u16,
     /// The number of this node's own last rumors that wait for their release. Digests do not show them, since members would
     /// request them in vain.
-    pub withheld: u32,
+    pub withheld: u16,
     /// The usual number of rumors in its batches. Requests for missing rumors are measured in this unit.
     pub batch_len: u8,
     /// The Plumtree links for this origin, used while it publishes steadily.
@@ -177,7 +177,7 @@ impl Origin {
     pub fn note_eviction(&mut self, sequence: u64) {
         self.supplied_after = self.supplied_after.max(sequence);
         self.retained -= 1;
-        debug_assert!(self.held <= self.retained, "the payloads of held rumors are retained");
+        debug_assert!(u32::from(self.held) <= self.retained, "the payloads of held rumors are retained");
     }
 
     /// Whether this instance of an origin is up. The origin can be this node itself.

@@ -155,7 +155,9 @@ impl Rumors {
     fn may_keep(&self, cx: &Context, len: usize) -> bool {
         let own = self.flow.own.unconfirmed();
         let (batches, bytes) = (own.batches + self.held.batches + 1, own.bytes + self.held.bytes + len as u64);
-        own.batches == 0 || is_within(&cx.params.limits, KEPT_EIGHTHS, batches, bytes)
+        // The origin counts the rumors that wait, and this batch may still grow to its full length.
+        let can_count = self.flow.own.waiting().rumors + u64::from(BATCH_MAX) <= u16::MAX.into();
+        own.batches == 0 || can_count && is_within(&cx.params.limits, KEPT_EIGHTHS, batches, bytes)
     }
 
     /// Confirms all of this node's rumors if there is nobody to wait for. Returns whether it has.
@@ -205,7 +207,7 @@ impl Rumors {
         cx.counters.rumors_published += u64::from(new.count);
         self.flow.own.accept(index, class, new.bytes.len(), new.count);
         let waiting = self.flow.own.waiting();
-        self.origins.get_mut(origin).withheld = waiting.rumors as u32;
+        self.origins.get_mut(origin).withheld = waiting.rumors as u16;
         self.flow.own.is_due |=
             class == Class::Urgent || waiting.rumors >= COLLECTED_RUMORS || waiting.bytes >= COLLECTED_BYTES;
         if class != Class::Urgent {
@@ -245,7 +247,7 @@ impl Rumors {
         if self.flow.own.released() > before {
             // The digests that were sent so far have not shown these rumors.
             let record = self.origins.get_mut(origin);
-            record.withheld = self.flow.own.waiting().rumors as u32;
+            record.withheld = self.flow.own.waiting().rumors as u16;
             record.last_arrival = cx.now();
             let amount = self.fresh_origins.add(origin, record);
             self.subtract_from_fingerprint(cx.now(), amount);

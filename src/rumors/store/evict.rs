@@ -18,6 +18,8 @@ const RENEWALS_PER_BATCH: u32 = 3;
 /// The most batches that must stay, and the most renewals that are saved up. This bounds the work of one call.
 const KEPT_MAX: u32 = 8_192;
 
+const _: () = assert!(KEPT_MAX <= u16::MAX as u32, "an origin counts its held batches");
+
 /// What happens to the oldest batch if another one needs room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
@@ -54,7 +56,7 @@ impl Rumors {
         }
         let retained = |origin| self.origins.get(origin).retained;
         let is_spared = newcomer.is_some_and(|newcomer| retained(batch.origin) * SPARED_PART < retained(newcomer));
-        let is_under_way = self.flow.streams.is_under_way(cx, batch.origin, batch.last());
+        let is_under_way = !is_own && self.flow.streams.is_under_way(cx, batch.origin, batch.last());
         if is_spared || is_under_way || batch.unread > 0 { Need::ShouldStay } else { Need::None }
     }
 
