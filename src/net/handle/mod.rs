@@ -53,7 +53,7 @@ use self::questions::Desk;
 pub use self::questions::{Answers, Asked, Questions};
 pub use self::rumors::RumorReader;
 pub use self::shared_writes::{KeyOp, KeyWrite};
-pub use self::subscriber::{Subscriber, Subscription};
+pub use self::subscriber::{Closer, Subscriber, Subscription};
 
 /// Controls a running node. [`Builder::start`](super::Builder::start) returns it.
 ///

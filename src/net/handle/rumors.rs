@@ -78,6 +78,16 @@ impl Handle {
         Ok(RumorId { origin: self.id(), boot: self.boot().tag(), sequence })
     }
 
+    /// Returns the cause of [`CommandError::QueueFull`] for a rumor of this class, with its numbers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn why_rumors_wait(&self, class: Class) -> CommandError {
+        match self.0.commands.call(|turn| turn.node.unconfirmed_rumors()) {
+            Ok(retained) => CommandError::Refused(Refusal::RumorsWait { class, retained }),
+            Err(error) => error,
+        }
+    }
+
     /// Subscribes to the rumors of a topic, or of all topics with `None`. Replaces an earlier subscription to the same
     /// topic. A subscription to a named topic takes precedence over the one to all topics. No subscription delivers the
     /// rumors that this node publishes itself.

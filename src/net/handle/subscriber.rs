@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use super::Handle;
 use crate::net::channels::calls::Caller;
-use crate::net::channels::deliveries::{self, Inbox, Selection, Writer};
+use crate::net::channels::deliveries::{self, Inbox, Outlet, Selection, Writer};
+use crate::net::channels::shared::Shared;
 use crate::net::error::CommandError;
 use crate::net::values::Delivery;
 use crate::net::wakeups::doorbell::Doorbell;
@@ -95,7 +96,43 @@ pub struct Subscriber {
     turn: usize,
     doorbell: Arc<Doorbell>,
     signal: Arc<Signal>,
-    loops: Vec<Caller>,
+    loops: Arc<[EventLoop]>,
+}
+
+/// The way to one event loop of a subscriber.
+struct EventLoop {
+    commands: Caller,
+    shared: Arc<Shared>,
+}
+
+impl EventLoop {
+    fn queue(&self, bytes: usize) -> (Outlet, Inbox) {
+        deliveries::queue(bytes, &self.shared.fixed.limits, self.shared.waker())
+    }
+}
+
+/// Ends the subscription of a [`Subscriber`] from another thread. [`Subscriber::closer`] returns it.
+#[derive(Clone)]
+pub struct Closer {
+    doorbell: Arc<Doorbell>,
+    loops: Arc<[EventLoop]>,
+}
+
+impl Closer {
+    /// Ends the subscription, and wakes the subscriber. It can still read what waits, and then [has ended](Subscriber::has_ended).
+    pub fn close(&self) {
+        for event_loop in &*self.loops {
+            let doorbell = Arc::clone(&self.doorbell);
+            // An event loop that has ended has closed all subscriptions.
+            drop(event_loop.commands.call(move |turn| turn.deliveries.take(turn.node, &doorbell)));
+        }
+    }
+}
+
+impl fmt::Debug for Closer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Closer").finish_non_exhaustive()
+    }
 }
 
 /// # Subscribers
@@ -109,16 +146,16 @@ impl Handle {
     pub fn subscriber(&self, subscription: Subscription) -> Result<Subscriber, CommandError> {
         let Subscription { selection, queue_bytes } = subscription;
         let (doorbell, signal) = Default::default();
-        let mut subscriber = Subscriber { inboxes: Vec::new(), turn: 0, doorbell, signal, loops: Vec::new() };
+        let way = |to: &Self| EventLoop { commands: to.0.commands.clone(), shared: Arc::clone(&to.0.shared) };
+        let loops = [self].into_iter().chain(self.0.rumor_loops()).map(way).collect();
+        let mut subscriber = Subscriber { inboxes: Vec::new(), turn: 0, doorbell, signal, loops };
         let bytes = queue_bytes.unwrap_or(self.0.shared.fixed.queue_bytes);
-        for event_loop in [self].into_iter().chain(self.0.rumor_loops()) {
-            let (shared, commands) = (&event_loop.0.shared, &event_loop.0.commands);
-            let (outlet, inbox) = deliveries::queue(bytes, &shared.fixed.limits, shared.waker());
+        for event_loop in &*subscriber.loops {
+            let (outlet, inbox) = event_loop.queue(bytes);
             subscriber.inboxes.push(inbox);
-            subscriber.loops.push(commands.clone());
             let (doorbell, signal) = (Arc::clone(&subscriber.doorbell), Arc::clone(&subscriber.signal));
             let mut writer = Some(Writer::new(outlet, Some(selection.clone()), doorbell, signal));
-            commands.request(move |turn| turn.deliveries.add(turn.node, &mut writer))?;
+            event_loop.commands.request(move |turn| turn.deliveries.add(turn.node, &mut writer))?;
         }
         Ok(subscriber)
     }
@@ -185,7 +222,37 @@ impl Subscriber {
         }
     }
 
-    /// Whether the node has ended, and everything is read.
+    /// Returns a value with which another thread can end the subscription.
+    #[must_use]
+    pub fn closer(&self) -> Closer {
+        Closer { doorbell: Arc::clone(&self.doorbell), loops: Arc::clone(&self.loops) }
+    }
+
+    /// Returns the number of bytes that wait in the queues.
+    #[must_use]
+    pub fn unread_bytes(&self) -> usize {
+        self.inboxes.iter().map(Inbox::len).sum()
+    }
+
+    /// Frees the queues with all that waits, and goes on with new ones of `queue_bytes` bytes. Returns the number of lost
+    /// deliveries, as [`Delivery::Resync`] counts them. With 0 bytes, no publisher waits for it until the next call.
+    #[doc(hidden)]
+    pub fn discard(&mut self, queue_bytes: usize) -> u64 {
+        let mut lost = 0_u64;
+        for (inbox, event_loop) in self.inboxes.iter_mut().zip(&*self.loops) {
+            let ((mut outlet, fresh), doorbell) = (event_loop.queue(queue_bytes), Arc::clone(&self.doorbell));
+            let swapped = event_loop
+                .commands
+                .call(move |turn| turn.deliveries.swap_queue(&doorbell, &mut outlet, queue_bytes == 0));
+            lost = lost.saturating_add(inbox.discard());
+            if swapped == Ok(true) {
+                *inbox = fresh;
+            }
+        }
+        lost
+    }
+
+    /// Whether the node has ended or the subscription is [closed](Closer), and everything is read.
     pub fn has_ended(&mut self) -> bool {
         fill(&mut self.inboxes, &mut self.turn) == Err(NoItem::Ended)
     }
@@ -228,7 +295,7 @@ mod selector {
 impl Drop for Subscriber {
     fn drop(&mut self) {
         self.inboxes.clear();
-        for commands in &self.loops {
+        for EventLoop { commands, .. } in &*self.loops {
             // If the event loop hangs, the next subscriber that is dropped frees this one too.
             while let Ok(Some(_writer)) = commands.call(|turn| turn.deliveries.take_dropped(turn.node)) {}
         }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use arrayvec::ArrayVec;
 
-use self::queue::{ITEM_MAX, Item, Marker, Outlet};
+use self::queue::{ITEM_MAX, Item, Marker};
 use crate::context::deliveries::{Missed, Readers};
 use crate::events::Event;
 use crate::net::wakeups::doorbell::Doorbell;
@@ -29,7 +29,7 @@ use crate::rumors::delivery::Delivery;
 use crate::types::{Instant, Refusal, Span, Topic};
 use crate::wire::Batch;
 
-pub(crate) use self::queue::{Inbox, bytes_for, queue};
+pub(crate) use self::queue::{Inbox, Outlet, bytes_for, queue};
 pub(crate) use self::reader::Reader;
 pub(crate) use self::reread::Reread;
 
@@ -90,6 +90,8 @@ enum Pace {
         looked_at: Instant,
         taken: u64,
     },
+    /// It has given up its queue, and is not waited for until it takes a new one.
+    Away,
 }
 
 /// The event loop's side of one subscriber.
@@ -161,7 +163,7 @@ impl Writer {
         let taken = || self.outlet.written - self.outlet.len() as u64;
         let before = self.pace;
         self.pace = match before {
-            Pace::KeepsUp => return false,
+            Pace::KeepsUp | Pace::Away => return false,
             Pace::Holds { .. } if self.outlet.is_low() || self.outlet.is_abandoned() => Pace::KeepsUp,
             Pace::Holds { waited, .. } if waited >= patience => {
                 Pace::LeftBehind { since: now, looked_at: now, taken: taken() }
@@ -257,9 +259,33 @@ impl Deliveries {
     /// Removes a subscriber that has been dropped, if there is one. The caller frees it, since an event loop frees nothing.
     pub(crate) fn take_dropped(&mut self, node: &mut Node) -> Option<Writer> {
         let at = self.writers.iter().skip(1).position(|writer| writer.outlet.is_abandoned())?;
-        let writer = self.writers.swap_remove(1 + at);
+        Some(self.remove(node, 1 + at))
+    }
+
+    /// Removes the subscriber that sleeps at `doorbell`. Its queue ends when the caller drops the result.
+    pub(crate) fn take(&mut self, node: &mut Node, doorbell: &Arc<Doorbell>) -> Option<Writer> {
+        self.index_of(doorbell).map(|at| self.remove(node, at))
+    }
+
+    /// Gives the subscriber that sleeps at `doorbell` the queue `outlet`, and ends its former one. Returns whether there is
+    /// such a subscriber. Then `outlet` is the former queue, which the caller frees.
+    pub(crate) fn swap_queue(&mut self, doorbell: &Arc<Doorbell>, outlet: &mut Outlet, is_away: bool) -> bool {
+        let Some(at) = self.index_of(doorbell) else { return false };
+        outlet.written = self.writers[at].outlet.written;
+        core::mem::swap(outlet, &mut self.writers[at].outlet);
+        outlet.end();
+        self.writers[at].pace = if is_away { Pace::Away } else { Pace::KeepsUp };
+        true
+    }
+
+    fn index_of(&self, doorbell: &Arc<Doorbell>) -> Option<usize> {
+        self.writers.iter().position(|writer| Arc::ptr_eq(&writer.doorbells[0], doorbell))
+    }
+
+    fn remove(&mut self, node: &mut Node, at: usize) -> Writer {
+        let writer = self.writers.swap_remove(at);
         writer.selection.iter().for_each(|selection| selection.withdraw(node, usize::MAX));
-        Some(writer)
+        writer
     }
 
     /// Takes some of the deliveries that wait in the node. With `waits`, it stops at one for which a subscriber that keeps up
@@ -373,7 +399,7 @@ impl Deliveries {
     pub(crate) fn due(&self) -> Option<Instant> {
         let due = |writer: &Writer| match writer.pace {
             Pace::Holds { waited, looked_at } => Some(looked_at + self.patience.saturating_sub(waited).min(TICK)),
-            Pace::KeepsUp | Pace::LeftBehind { .. } => None,
+            Pace::KeepsUp | Pace::LeftBehind { .. } | Pace::Away => None,
         };
         self.writers.iter().filter_map(due).min()
     }

@@ -330,6 +330,27 @@ impl Inbox {
         })
     }
 
+    /// Returns the number of bytes that wait, besides the present item.
+    pub(crate) fn len(&self) -> usize {
+        self.near.slots() + self.far.slots()
+    }
+
+    /// Drops what waits in a queue that has ended. Returns the number of lost deliveries, with those that it reports.
+    pub(crate) fn discard(&mut self) -> u64 {
+        let mut lost = 0_u64;
+        while self.common.has_ended.load(Acquire) && self.fill().is_ok() {
+            let Head { first, which, kind, .. } = self.head;
+            lost = lost.saturating_add(match kind & 0xf {
+                RUMORS => which.count_ones().into(),
+                LOST => which - first + 1,
+                RESYNC => first,
+                _ => 1,
+            });
+            self.is_unread = false;
+        }
+        lost
+    }
+
     /// Whether the present item has more. A reader of several queues turns to the next one otherwise.
     pub(crate) const fn is_amid_batch(&self) -> bool {
         self.is_unread

@@ -15,9 +15,6 @@ use crate::terminal::failure::{Code, Failure};
 
 /// The label of the cluster if the configuration has none.
 pub const DEFAULT_CLUSTER: &str = "default";
-/// An agent has room for this many rumors of 64 bytes in its store, and in its window of each origin.
-/// So a burst of that size survives if any agent, or any of its threads, is held up meanwhile.
-const BURST: u32 = 32_768;
 
 /// All settings of an agent. The comments on the fields are also the text of `docs/settings.md`.
 #[derive(Clone, Debug)]
@@ -113,7 +110,7 @@ pub struct Settings {
     pub loops: Loops,
     /// Whether each event loop gets a processor core of its own.
     pub pin_loops: bool,
-    /// The most bytes of rumors that may wait for one subscriber of the control socket.
+    /// The most bytes of rumors that may wait for one subscriber of the control socket, from each event loop.
     pub subscriber_buffer: usize,
     /// Whether the node pings its two neighbours in the order of ids so often that a silent host is suspected within
     /// tens of milliseconds. The time until a member is declared dead stays the same.
@@ -188,7 +185,7 @@ impl Settings {
             lock_memory: false,
             dscp: Dscp::default(),
             protocol: Config::new(profile.base()),
-            limits: Limits { rumors: BURST, rumor_bytes: 64 * BURST, rumor_window: BURST, ..Limits::default() },
+            limits: Limits::default(),
             net: Options::default(),
             zones: ZoneSettings::default(),
         }

@@ -37,7 +37,7 @@ impl Encoder {
     }
 
     /// Appends a delivery.
-    pub fn write(&mut self, delivery: &Delivery, framing: Framing, names: &Names, out: &mut Vec<u8>) {
+    pub fn write(&mut self, delivery: &Delivery<&[u8]>, framing: Framing, names: &Names, out: &mut Vec<u8>) {
         let report = match *delivery {
             Delivery::Rumor(ref rumor) => {
                 self.look_up(rumor, names);
@@ -58,7 +58,7 @@ impl Encoder {
         write_document(&output::json(&report), framing, out);
     }
 
-    fn look_up(&mut self, rumor: &Rumor, names: &Names) {
+    fn look_up(&mut self, rumor: &Rumor<&[u8]>, names: &Names) {
         let source = Some((rumor.id.origin, rumor.id.boot, rumor.topic));
         if self.source != source {
             self.source = source;
@@ -68,7 +68,7 @@ impl Encoder {
         }
     }
 
-    fn frame<'a>(&'a self, rumor: &'a Rumor) -> Frame<'a> {
+    fn frame<'a>(&'a self, rumor: &Rumor<&'a [u8]>) -> Frame<'a> {
         Frame::Rumor(compact::Rumor {
             id: rumor.id,
             origin: &self.origin,
@@ -77,11 +77,11 @@ impl Encoder {
             class: rumor.class,
             age_us: u32::try_from(rumor.age.as_micros()).unwrap_or(u32::MAX),
             hops: rumor.hops,
-            payload: &rumor.payload,
+            payload: rumor.payload,
         })
     }
 
-    fn line(&mut self, rumor: &Rumor, out: &mut Vec<u8>) {
+    fn line(&mut self, rumor: &Rumor<&[u8]>, out: &mut Vec<u8>) {
         if self.head.is_empty() {
             self.write_head(rumor);
         }
@@ -95,18 +95,22 @@ impl Encoder {
         append_json(out, &rumor.hops);
         out.extend_from_slice(br#","bytes":"#);
         append_json(out, &rumor.payload.len());
-        if let Ok(text) = std::str::from_utf8(&rumor.payload) {
+        if is_plain(rumor.payload) {
+            out.extend_from_slice(br#","payload":""#);
+            out.extend_from_slice(rumor.payload);
+            out.push(b'"');
+        } else if let Ok(text) = std::str::from_utf8(rumor.payload) {
             out.extend_from_slice(br#","payload":"#);
             append_json(out, text);
         } else {
             out.extend_from_slice(br#","payload_hex":""#);
-            append_hex(out, &rumor.payload);
+            append_hex(out, rumor.payload);
             out.push(b'"');
         }
         out.extend_from_slice(b"}\n");
     }
 
-    fn write_head(&mut self, rumor: &Rumor) {
+    fn write_head(&mut self, rumor: &Rumor<&[u8]>) {
         let Self { origin, topic, time, head, .. } = self;
         // Writing into memory cannot fail.
         if time.is_empty() {
@@ -118,6 +122,11 @@ impl Encoder {
         append_json(head, topic.as_str());
         let _ = write!(head, r#","topic_id":"{}","sequence":"#, rumor.topic);
     }
+}
+
+/// Whether the bytes are ASCII that needs no escape in JSON. Without an early exit, the compiler tests many at once.
+fn is_plain(bytes: &[u8]) -> bool {
+    bytes.iter().fold(true, |is_plain, byte| is_plain & matches!(byte, b' '..=b'~') & !matches!(byte, b'"' | b'\\'))
 }
 
 /// Appends a JSON document, as a line or as a frame.
@@ -151,7 +160,10 @@ mod tests {
     fn lines_have_the_documented_fields_in_order() {
         let (names, mut encoder) = (Names::default(), Encoder::default());
         let (quoted, unknown) = (names.topic("a\"b"), Topic::from_u64(0xd));
-        let cases: [(Topic, &str, &[u8], &str); 4] = [
+        let cases: [(Topic, &str, &[u8], &str); 7] = [
+            (quoted, r#"a\"b"#, b"up ~", r#""payload":"up ~""#),
+            (quoted, r#"a\"b"#, b"\\", r#""payload":"\\""#),
+            (quoted, r#"a\"b"#, b"\"", r#""payload":"\"""#),
             (quoted, r#"a\"b"#, b"up\n\x1b\"", r#""payload":"up\n\u001b\"""#),
             (quoted, r#"a\"b"#, b"", r#""payload":"""#),
             (unknown, "000000000000000d", &[0xff, 0], r#""payload_hex":"ff00""#),
@@ -160,7 +172,7 @@ mod tests {
         for ((topic, name, payload, field), sequence) in cases.into_iter().zip(1..) {
             let id = RumorId { origin: NodeId::from_u64(0xa), boot: 0xb, sequence };
             let age = Duration::from_micros(1_500);
-            let rumor = Rumor { id, topic, class: Class::Urgent, age, hops: 2, payload: payload.to_vec() };
+            let rumor = Rumor { id, topic, class: Class::Urgent, age, hops: 2, payload };
             let mut line = Vec::new();
             encoder.write(&Delivery::Rumor(rumor), Framing::Json, &names, &mut line);
             let (time, bytes) = (&encoder.time, payload.len());

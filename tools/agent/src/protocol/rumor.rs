@@ -65,7 +65,7 @@ mod tests {
         let names = Names::default();
         let id = RumorId { origin: NodeId::from_u64(0xa), boot: 0xb, sequence: 3 };
         let topic = names.topic("prices");
-        let rumor = Rumor { id, topic, class: Class::Urgent, age, hops: 1, payload: payload.to_vec() };
+        let rumor = Rumor { id, topic, class: Class::Urgent, age, hops: 1, payload };
         let mut written = Vec::new();
         Encoder::default().write(&Delivery::Rumor(rumor), Framing::Json, &names, &mut written);
         let doc: Value = serde_json::from_slice(&written).expect("what was just written");

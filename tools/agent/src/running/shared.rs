@@ -48,7 +48,7 @@ pub struct Shared {
     /// The address at which the agent answers HTTP requests, if it does.
     pub http: Option<SocketAddr>,
     pub connections: Arc<Connections>,
-    pub subscriptions: Arc<RumorSubscriptions>,
+    pub subscriptions: RumorSubscriptions,
     pub names: Names,
     pub seeds: Arc<Seeds>,
     pub advertising: Arc<Advertising>,

@@ -133,13 +133,15 @@ fn publishers_wait_for_room_and_keep_their_order() {
 
 #[test]
 fn publishers_are_refused_if_no_room_comes() {
-    // Bulk rumors leave only in gossip rounds, and those are rare here.
+    // The only receiver confirms nothing, and probes are too rare to declare it dead meanwhile.
     let slow = ["probe_interval", "gossip_interval", "pause_to_forgive"].map(|key| format!("{key} = \"10s\"\n"));
     let config = format!("[limits]\nrumors = 64\n[protocol]\n{}", slow.concat());
-    let [a, _b] = pair_with(&scratch("burst-refused"), &config);
+    let [a, b] = pair_with(&scratch("burst-refused"), &config);
+    b.signal("STOP");
     let args = ["publish", "t", "--lines", "--class", "bulk", "--control", &a.control];
-    let out = run(command(&args), &"x\n".repeat(2_000));
-    let (published, refused) = (out.stdout.lines().count(), out.stderr.matches("the store is full").count());
+    let out = run(command(&args), &format!("{:01000}\n", 0).repeat(2_000));
+    b.signal("CONT");
+    let (published, refused) = (out.stdout.lines().count(), out.stderr.matches("have not confirmed the last").count());
     assert!(out.code == 1 && published >= 64 && refused > 0 && published + refused == 2_000, "{published}, {refused}");
 }
 
@@ -151,9 +153,62 @@ fn stalled_subscribers_are_bounded_and_told_their_losses() {
     deliver_burst(&a, &b);
     let unread = || b.ask(&["info", "--json"]).json()["clients"]["line_bytes"]["used"].as_u64().expect("a number");
     assert!(unread() <= BUFFER);
+    assert!(lost_of_burst(&mut stalled) > 0 && unread() == 0);
+}
+
+#[test]
+fn a_flood_and_stuck_clients_cost_another_client_nothing() {
+    const BUFFER: u64 = 200_000;
+    let [a, b, c] = {
+        let dir = scratch("burst-independent");
+        let file = file_in(&dir, "bruit.toml", &format!("subscriber_buffer = {BUFFER}\n"));
+        join_all(|name, seeds| Agent::start_with(&dir, name, seeds, &["--config", &file]))
+    };
+    let mut stuck: Vec<Client> = (0..12).map(|_| subscriber_of_frames(&c)).collect();
+    let (mut quiet, mut steady) = (Client::new(&c), Client::new(&b));
+    assert_eq!(quiet.ask(r#"{"cmd":"subscribe","topic":"quiet"}"#)["order"], "arrival");
+    std::thread::scope(|scope| {
+        let flood = scope.spawn(|| publish_burst(&a, BURST));
+        for sequence in (1..10_000).take_while(|sequence| *sequence <= 20 || !flood.is_finished()) {
+            steady.ask(r#"{"cmd":"publish","topic":"quiet","class":"urgent"}"#);
+            let line = quiet.line();
+            assert_eq!((&line["topic"], &line["sequence"]), (&json!("quiet"), &json!(sequence)), "{line}");
+        }
+    });
+    let unread = || c.ask(&["info", "--json"]).json()["clients"]["line_bytes"]["used"].as_u64().expect("a number");
+    until("all have arrived", || {
+        c.ask(&["stat", "--json"]).json()["counters"]["rumors_delivered"].as_u64() > Some(BURST)
+    });
+    until("the stuck clients share one limit", || (BUFFER..=8 * BUFFER).contains(&unread()));
+    for client in &mut stuck {
+        assert!(lost_of_burst(client) > 0);
+    }
+}
+
+#[test]
+fn each_client_has_its_own_topic_order_and_end() {
+    let [a, b] = cluster(&scratch("burst-clients"));
+    let (mut ordered, mut other, mut local) = (subscriber_of_frames(&b), Client::new(&b), Client::new(&a));
+    assert_eq!(other.ask(r#"{"cmd":"subscribe","topic":"u","order":"arrival"}"#)["event"], "subscribed");
+    assert_eq!(local.ask(r#"{"cmd":"subscribe","topic":"u","local":true}"#)["event"], "subscribed");
+    publish_burst(&a, BURST);
+    let published = Client::new(&a).ask(r#"{"cmd":"publish","topic":"u","class":"urgent"}"#);
+    assert_eq!(lost_of_burst(&mut ordered), 0);
+    for (client, hops) in [(&mut other, 1), (&mut local, 0)] {
+        let line = client.line();
+        assert_eq!((&line["origin"], &line["sequence"]), (&json!("a"), &published["sequence"]), "{line}");
+        assert_eq!(line["hops"], hops);
+        client.0.get_mut().write_all(b"{\"cmd\":\"unsubscribe\"}\n").expect("the agent reads");
+        assert_eq!(client.0.by_ref().lines().count(), 0, "the agent closes the connection");
+    }
+    until("only `t` is left", || b.ask(&["info", "--json"]).json()["limits"]["topics"]["used"] == 1);
+}
+
+/// Reads a burst in its order, and returns the number of rumors that are reported as lost.
+fn lost_of_burst(subscriber: &mut Client) -> u64 {
     let (mut next, mut lost, mut bytes) = (1, 0, Vec::new());
     while next <= BURST {
-        match frame(&mut stalled, &mut bytes) {
+        match frame(subscriber, &mut bytes) {
             Some(Frame::Rumor(rumor)) => {
                 assert_eq!(rumor.id.sequence, next, "each report stands in the place of its rumors");
                 next += 1;
@@ -164,7 +219,8 @@ fn stalled_subscribers_are_bounded_and_told_their_losses() {
             }
         }
     }
-    assert!(next == BURST + 1 && lost > 0 && unread() == 0, "{next}, {lost} lost");
+    assert_eq!(next, BURST + 1, "{lost} lost");
+    lost
 }
 
 /// Publishes a burst, and waits until it has arrived at `b`.

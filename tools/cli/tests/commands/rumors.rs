@@ -10,8 +10,12 @@ use serde_json::{Value, json};
 use crate::bursts::pair_with;
 use crate::support::{Agent, Client, PATIENCE, Subscription, bruit, cluster, command, end_of, run, scratch, until};
 
-/// A configuration with room for a little more than 1,000 lines for each subscriber.
+/// A configuration with room for a little more than 1,000 rumors of [`long_request`] for each subscriber.
 const SMALL_BUFFER: &str = "subscriber_buffer = 262144\n";
+
+fn long_request() -> String {
+    format!("{}\n", json!({ "cmd": "publish", "topic": "t", "class": "urgent", "payload": "x".repeat(200) }))
+}
 
 fn topics_subscribed(agent: &Agent) -> Value {
     agent.ask(&["info", "--json"]).json()["limits"]["topics"]["used"].clone()
@@ -223,8 +227,7 @@ fn slow_listeners_get_a_loss_count() {
 
     let (mut publisher, mut answers) = connect(&a);
     for _ in 0..N {
-        let request = b"{\"cmd\":\"publish\",\"topic\":\"t\",\"class\":\"urgent\",\"payload\":\"x\"}\n";
-        publisher.write_all(request).expect("the agent reads");
+        publisher.write_all(long_request().as_bytes()).expect("the agent reads");
         let answer = answers.next().expect("an answer").expect("text");
         assert!(!answer.contains("error"), "{answer}");
     }
@@ -253,8 +256,7 @@ fn paused_listeners_stay_subscribed() {
     let stream = UnixStream::connect(&a.control).expect("the socket");
     let (mut publisher, mut answers) = (stream.try_clone().expect("a second end"), BufReader::new(stream).lines());
     let mut publish = || {
-        let request = b"{\"cmd\":\"publish\",\"topic\":\"t\",\"class\":\"urgent\",\"payload\":\"x\"}\n";
-        publisher.write_all(request).expect("the agent reads");
+        publisher.write_all(long_request().as_bytes()).expect("the agent reads");
         let answer = answers.next().expect("an answer").expect("text");
         assert!(!answer.contains("error"), "{answer}");
     };

@@ -2,7 +2,6 @@
 
 pub mod answerers;
 pub mod asker;
-pub mod backlog;
 pub mod farewells;
 pub mod lines;
 pub mod quotas;

@@ -26,7 +26,7 @@ use crate::running::clients::quotas::CONNECTIONS_MAX;
 use crate::running::clients::rumor_subscriptions::{OWN_TOPICS, RumorSubscriptions};
 use crate::running::clients::unread::Unread;
 use crate::running::context::Context;
-use crate::running::dispatch::{changes, events, rumors};
+use crate::running::dispatch::{changes, events};
 use crate::running::encryption::following::{self, Following};
 use crate::running::examine::examiner::Examiner;
 use crate::running::inbox::Message;
@@ -126,7 +126,6 @@ pub(super) fn assemble(
     listening: &Listening,
     main: Sender<Message>,
 ) -> Shared {
-    let subscriptions = Arc::new(RumorSubscriptions::new(settings.limits.topics, settings.subscriber_buffer));
     let standings = Arc::new(Standings::new(&cx.handle, settings));
     let replica = Replica {
         is_ending: false.into(),
@@ -157,11 +156,11 @@ pub(super) fn assemble(
         failures: Arc::default(),
         tags: tags::Editor::new(&cx.handle),
         following: Arc::new(Following::new(&cx, settings.key_file.as_deref())),
-        loads: Arc::new(Loads::new(&cx, &subscriptions)),
+        loads: Arc::new(Loads::new(&cx)),
         examiner: Arc::new(Examiner::new(&cx, settings)),
         links: Arc::new(Links::new(&cx, settings)),
         page: Page::new(listening.http.is_some(), settings.http_values),
-        subscriptions,
+        subscriptions: RumorSubscriptions::new(settings.limits.topics, settings.subscriber_buffer),
         standings,
         replica,
         main,
@@ -181,8 +180,7 @@ pub(super) fn start_dispatch(
     };
     start("events", events::events)?;
     start("notices", events::notices)?;
-    start("changes", changes::changes)?;
-    if shared.cx.is_attached() { Ok(()) } else { start("rumors", |shared, _| rumors::rumors(shared)) }
+    start("changes", changes::changes)
 }
 
 fn start_node(

@@ -74,10 +74,10 @@ impl Count {
     }
 
     /// Counts a rumor of the load test that the node delivers, or a loss that it reports.
-    pub fn take(&mut self, delivery: &Delivery) {
+    pub fn take(&mut self, delivery: &Delivery<&[u8]>) {
         match delivery {
             Delivery::Rumor(rumor) if rumor.id.origin != self.leader || rumor.id.sequence > self.after => {
-                let Some(stamp) = Stamp::decode(&rumor.payload).filter(|stamp| stamp.run == self.run) else { return };
+                let Some(stamp) = Stamp::decode(rumor.payload).filter(|stamp| stamp.run == self.run) else { return };
                 let now = Instant::now();
                 self.heard.delivered += 1;
                 self.arrived = Some((self.arrived.map_or(now, |(first, _)| first), now));

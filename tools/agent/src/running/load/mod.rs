@@ -9,15 +9,13 @@ mod count;
 mod leading;
 mod part;
 mod publish;
+mod reading;
 
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use bruit::net::Delivery;
-
 use crate::protocol::load::{Reply, Run};
-use crate::running::clients::rumor_subscriptions::RumorSubscriptions;
 use crate::running::context::Context;
 use crate::running::queries::{Query, Received};
 use crate::running::threads::locked;
@@ -37,32 +35,18 @@ impl Query for Run {
 #[derive(Debug)]
 pub struct Loads {
     cx: Context,
-    subscriptions: Arc<RumorSubscriptions>,
     /// The run that this agent leads, and the time at which it ends unless it is renewed.
     led: Mutex<Option<(u32, Instant)>>,
     /// The queue of the thread that answers queries, while there is one.
     queries: Mutex<Option<Sender<Received<Run>>>>,
     /// The numbers that this agent counts in the present load test, if there is one.
-    count: Mutex<Option<Count>>,
+    count: Arc<Mutex<Option<Count>>>,
 }
 
 impl Loads {
     /// Creates the state of an agent that takes part in no load test yet.
-    pub fn new(cx: &Context, subscriptions: &Arc<RumorSubscriptions>) -> Self {
-        Self {
-            cx: cx.clone(),
-            subscriptions: Arc::clone(subscriptions),
-            led: Mutex::default(),
-            queries: Mutex::default(),
-            count: Mutex::default(),
-        }
-    }
-
-    /// Counts a rumor or a reported loss, if a load test is running.
-    pub fn count(&self, delivery: &Delivery) {
-        if let Some(count) = &mut *locked(&self.count) {
-            count.take(delivery);
-        }
+    pub fn new(cx: &Context) -> Self {
+        Self { cx: cx.clone(), led: Mutex::default(), queries: Mutex::default(), count: Arc::default() }
     }
 
     /// Returns the number of the run that this agent leads.

@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use bruit::{Name, Order, Topic};
+use bruit::Name;
 
 use super::Loads;
 use super::clock::Offset;
 use super::count::{self, Count};
 use super::publish::Share;
-use crate::protocol::load::{Phase, Reply, Run, TOPIC, Tally};
-use crate::running::clients::rumor_subscriptions::RumorSubscription;
+use super::reading::Reading;
+use crate::protocol::load::{Phase, Reply, Run, Tally};
 use crate::running::threads::locked;
 
 /// How often to look whether all rumors have arrived, once the publisher has finished.
@@ -18,7 +18,7 @@ pub const SETTLE_EVERY: Duration = Duration::from_millis(20);
 /// Dropping this value ends the subscription and deletes the count.
 pub struct Part<'a> {
     loads: &'a Loads,
-    _subscription: RumorSubscription<'a>,
+    _subscription: Reading,
     leader: Name,
     /// The offset of the leader's clock at the beginning.
     offset: Offset,
@@ -39,13 +39,12 @@ impl<'a> Part<'a> {
         if run.phase != Phase::Prepare {
             return Err("restarted or cut off during the run".to_owned());
         }
-        let subscription = loads.subscriptions.add_silent(&loads.cx.handle, Topic::new(TOPIC), Order::Arrival);
-        let subscription = subscription.map_err(|error| error.to_string())?;
         let offset = Offset::measure(&loads.cx, leader).ok_or("it gets no answer to the question for the time")?;
         let (before, mut count) = (count::counters(&loads.cx.handle), locked(&loads.count));
         if count.is_some() {
             return Err("it takes part in another load test".to_owned());
         }
+        let subscription = Reading::begin(loads)?;
         *count = Some(Count::new(before, leader.id(), offset.estimate(), run));
         Ok(Self { loads, _subscription: subscription, leader, offset, share: None, reports_since: None })
     }

@@ -193,7 +193,7 @@ pub fn subscribed(shared: &Shared, to: Vec<(&str, Value)>) -> Pairs<Value> {
 pub fn end_subscriptions(shared: &Shared) {
     if farewells::has_left(&shared.cx.handle) {
         shared.cx.subscribers.close();
-        // The thread that passes rumors on closes their subscriptions, after the last one.
+        // The subscriptions of rumors have ended with the node.
         shared.connections.farewells.wait(Duration::from_millis(500));
         if shared.subscriptions.cut() {
             shared.connections.farewells.wait(Duration::from_secs(2));

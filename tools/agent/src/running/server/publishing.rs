@@ -1,33 +1,30 @@
 //! Publishes the rumors of a client. The requests that have arrived together are answered
 //! in one write. While the node has no room, the client is not read, which slows it down.
 
-use std::cell::LazyCell;
-use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader, ErrorKind, Write};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use bruit::net::{CommandError, Delivery, Rumor};
-use bruit::{Class, Publication, Refusal, RumorId, Topic};
+use bruit::net::{CommandError, Handle};
+use bruit::{Class, Publication, RumorId, Topic};
 
 use super::answers::named;
 use crate::protocol::compact::{self, Frame};
+use crate::protocol::encoder::write_document;
 use crate::protocol::framing::{self, append_json, refusal};
 use crate::protocol::sockets::Stream;
-use crate::protocol::view::Published;
 use crate::protocol::{Framing, Publish, event, hex};
-use crate::running::clients::rumor_subscriptions::Batch;
 use crate::running::clients::stream::{LOOK_FOR_END, is_readable, send, send_document};
 use crate::running::convert::refused;
 use crate::running::shared::Shared;
 use crate::terminal::failure::{Code, Failure};
+use crate::terminal::output;
 
-/// Rumors are refused if the node has had no room for this long. Clients wait longer for an answer. A store that bulk
-/// rumors have just filled needs about half of it, since each of them is sent several times.
+/// Rumors are refused if the node has had no room for this long. Clients wait longer for an answer.
 const ROOM_WITHIN: Duration = Duration::from_secs(4);
 /// If a rumor waits this long for room, the earlier ones are answered.
 const ANSWER_AFTER: Duration = Duration::from_millis(5);
-/// The most rumors that are answered together.
+/// The most rumors that are answered together. All are parsed before the first is published, so they fill their batches.
 const BATCH_MAX: usize = 512;
 
 type Outcome = Result<RumorId, CommandError>;
@@ -146,12 +143,11 @@ impl Publisher {
         let Self { drafts, topics, payloads, answers, full_since } = self;
         let publication =
             |one: &Draft| Publication { topic: one.topic, class: one.class, payload: &payloads[one.payload.clone()] };
-        let publications: Vec<Publication<'_>> = drafts.iter().map(publication).collect();
-        let mut done = 0;
+        let (handle, mut done) = (&shared.cx.handle, 0);
         while done < drafts.len() {
-            let outcomes = attempt(shared, &publications[done..], full_since);
+            let outcomes = attempt(handle, drafts[done..].iter().map(publication), full_since);
             match framing {
-                Framing::Json => write_lines(shared, (&drafts[done..], topics), &outcomes, answers),
+                Framing::Json => write_lines(handle, (&drafts[done..], topics), &outcomes, answers),
                 Framing::Compact => write_frames(&outcomes, answers),
             }
             flush(stream, answers)?;
@@ -165,69 +161,66 @@ impl Publisher {
 }
 
 /// Hands rumors to the node. Returns the outcomes of the first ones; the others have to wait for room.
-fn attempt(shared: &Shared, publications: &[Publication<'_>], full_since: &mut Option<Instant>) -> Vec<Outcome> {
-    let handle = &shared.cx.handle;
-    let may_wait = full_since.is_none_or(|since| since.elapsed() < ROOM_WITHIN);
-    let (local_batch, timeout) =
-        (shared.subscriptions.local_batch(), if may_wait { ANSWER_AFTER } else { Duration::ZERO });
-    let outcomes = publications.iter().map(|publication| handle.publish_within(publication, timeout));
-    let is_full = |outcome: &Outcome| *outcome == Err(CommandError::QueueFull);
-    let mut outcomes: Vec<_> = outcomes.take_while(|outcome| !may_wait || !is_full(outcome)).collect();
-    // The queue is full because the store is, and that tells the client what to change.
-    let retained = LazyCell::new(|| handle.info().limits.iter().find(|it| it.name == "rumors").map_or(0, |it| it.used));
-    for (outcome, Publication { class, .. }) in outcomes.iter_mut().zip(publications).filter(|(it, _)| is_full(it)) {
-        *outcome = Err(CommandError::Refused(Refusal::RumorsWait { class: *class, retained: *retained }));
-    }
-    if let Some(mut batch) = local_batch {
-        deliver_locally(shared, publications, &outcomes, &mut batch);
-    }
-    if outcomes.iter().any(Result::is_ok) {
-        *full_since = None;
-    }
-    if outcomes.len() < publications.len() {
-        full_since.get_or_insert_with(Instant::now);
+fn attempt<'a>(
+    handle: &Handle,
+    publications: impl ExactSizeIterator<Item = Publication<'a>>,
+    full_since: &mut Option<Instant>,
+) -> Vec<Outcome> {
+    let mut outcomes = Vec::with_capacity(publications.len());
+    let mut refusal: Option<(Class, CommandError)> = None;
+    for publication in publications {
+        let may_wait = full_since.is_none_or(|since| since.elapsed() < ROOM_WITHIN);
+        let class = publication.class;
+        match handle.publish_within(&publication, if may_wait { ANSWER_AFTER } else { Duration::ZERO }) {
+            Ok(id) => {
+                *full_since = None;
+                outcomes.push(Ok(id));
+            }
+            Err(CommandError::QueueFull) if may_wait => {
+                full_since.get_or_insert_with(Instant::now);
+                break;
+            }
+            Err(CommandError::QueueFull) => {
+                refusal.take_if(|(refused, _)| *refused != class);
+                outcomes.push(Err(refusal.get_or_insert_with(|| (class, handle.why_rumors_wait(class))).1));
+            }
+            Err(error) => outcomes.push(Err(error)),
+        }
     }
     outcomes
 }
 
-/// Passes the rumors that the node has accepted to the subscribers of this agent that want them.
-fn deliver_locally(shared: &Shared, publications: &[Publication<'_>], outcomes: &[Outcome], batch: &mut Batch) {
-    shared.names.look_for(shared.cx.handle.id(), &shared.cx.handle);
-    let mut fan_out = shared.subscriptions.fan_out_local(batch);
-    for (&Publication { topic, class, payload }, outcome) in publications.iter().zip(outcomes) {
-        if let Ok(id) = *outcome {
-            let rumor = Rumor { id, topic, class, age: Duration::ZERO, hops: 0, payload: payload.to_vec() };
-            fan_out.add(&Delivery::Rumor(rumor), &shared.names);
-        }
-    }
-    fan_out.finish();
-}
-
-fn write_lines(shared: &Shared, (drafts, topics): (&[Draft], &str), outcomes: &[Outcome], out: &mut Vec<u8>) {
-    let handle = &shared.cx.handle;
-    // One document serves all rumors, so that its texts are allocated once.
-    let mut answer = Published {
-        schema: 1,
-        origin: handle.name().to_string(),
-        origin_id: handle.id().to_string(),
-        boot: format!("{:08x}", handle.boot().tag()),
-        ..Published::default()
-    };
+/// Writes a [`Published`](crate::protocol::view::Published) document or a refusal for each outcome. The parts that
+/// successive rumors have in common are formatted once.
+fn write_lines(handle: &Handle, (drafts, topics): (&[Draft], &str), outcomes: &[Outcome], out: &mut Vec<u8>) {
+    let (origin, boot, name) = (handle.id(), handle.boot().tag(), output::json(&handle.name().as_str()));
+    let before_id = format!(r#"{{"schema":1,"id":"{origin}.{boot:08x}."#);
+    let before_topic = format!(r#"","origin":{name},"origin_id":"{origin}","boot":"{boot:08x}","topic":"#);
+    let (mut named, mut before_sequence) = (0..0, Vec::new());
     for (draft, outcome) in drafts.iter().zip(outcomes) {
-        match *outcome {
-            Ok(id) => {
-                answer.id.clear();
-                answer.topic_id.clear();
-                // Writing into memory cannot fail.
-                let _ = (write!(answer.id, "{id}"), write!(answer.topic_id, "{}", draft.topic));
-                topics[draft.name.clone()].clone_into(&mut answer.topic);
-                draft.class.name().clone_into(&mut answer.class);
-                (answer.sequence, answer.bytes) = (id.sequence, draft.payload.len());
-                append_json(out, &answer);
+        let sequence = match *outcome {
+            Ok(id) => id.sequence,
+            Err(error) => {
+                write_document(&refusal(&refused(error)), Framing::Json, out);
+                continue;
             }
-            Err(error) => out.extend_from_slice(refusal(&refused(error)).as_bytes()),
+        };
+        if named != draft.name {
+            named = draft.name.clone();
+            before_topic.as_bytes().clone_into(&mut before_sequence);
+            append_json(&mut before_sequence, &topics[named.clone()]);
+            // Writing into memory cannot fail.
+            let _ = write!(before_sequence, r#","topic_id":"{}","sequence":"#, draft.topic);
         }
-        out.push(b'\n');
+        out.extend_from_slice(before_id.as_bytes());
+        append_json(out, &sequence);
+        out.extend_from_slice(&before_sequence);
+        append_json(out, &sequence);
+        out.extend_from_slice(br#","class":""#);
+        out.extend_from_slice(draft.class.name().as_bytes());
+        out.extend_from_slice(br#"","bytes":"#);
+        append_json(out, &draft.payload.len());
+        out.extend_from_slice(b"}\n");
     }
 }
 

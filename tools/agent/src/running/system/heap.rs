@@ -1,4 +1,4 @@
-//! Keeps the heap of the agent from growing with the number of its threads.
+//! Keeps the heap of the agent from growing with the number of its threads, and from keeping the queues of former subscribers.
 
 /// Makes all threads share one arena of glibc's allocator, unless the environment sets their number. Call this before
 /// the first thread is started.
@@ -24,3 +24,16 @@ pub fn use_one_arena() {
 /// Does nothing, since only glibc has such arenas.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 pub const fn use_one_arena() {}
+
+/// Returns the free pages of the heap to the system. By itself, glibc does that only with those at its end.
+#[allow(unsafe_code)]
+pub fn give_back() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    {
+        // SAFETY: this is the signature in `malloc.h`. The function takes no pointer, and locks the heap itself.
+        unsafe extern "C" {
+            safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
+        }
+        malloc_trim(0);
+    }
+}
