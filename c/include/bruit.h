@@ -43,6 +43,12 @@
 // The maximum length of a part of a snapshot in bytes.
 #define BRUIT_PART_SIZE 16384
 
+// A flag for bruit_subscriber_new: the messages of each member come in the order in which it has published them.
+#define BRUIT_IN_ORDER 1
+
+// A flag for bruit_subscriber_new: adds the messages that this node publishes itself.
+#define BRUIT_WITH_OWN 2
+
 // The result of a call. Everything but BRUIT_OK means that the call has not done what it is for.
 typedef enum {
   // The call has succeeded.
@@ -202,6 +208,9 @@ typedef struct bruit_node bruit_node;
 
 // The questions on one topic of a bruit_node. Several threads may use it at the same time, except to free it.
 typedef struct bruit_questions bruit_questions;
+
+// A reader with its own copy of the messages on its topics. It belongs to one thread at a time.
+typedef struct bruit_subscriber bruit_subscriber;
 
 // The settings of a node. Set size and name; everything else may be zero, and then has its default:
 // `bruit_config config = {.size = sizeof config, .name = "web-1", .seeds = "10.0.0.1:4100"};`
@@ -374,6 +383,26 @@ typedef struct {
   // The data.
   uint8_t data[BRUIT_PART_SIZE];
 } bruit_part;
+
+// A message for a subscriber, or the report of a loss. Fields without a meaning for its kind are zero.
+typedef struct {
+  // BRUIT_RUMOR, BRUIT_RUMORS_LOST or BRUIT_MISSED.
+  bruit_kind kind;
+  // The number of hops that the message took: 1 if it comes straight from its publisher, and 0 if that is this node.
+  uint32_t hops;
+  // The id of the member that has published the message.
+  uint64_t id;
+  // The topic of the message: see bruit_topic.
+  uint64_t topic;
+  // The number of the message among those of its publisher, or the number of lost messages.
+  uint64_t number;
+  // The least time from the publication to the arrival, in nanoseconds; 0 if it is not known.
+  uint64_t age_ns;
+  // The payload, without a zero byte at the end. It is valid until the next call with this subscriber.
+  const void *data;
+  // The length of the payload in bytes.
+  size_t len;
+} bruit_message;
 
 #ifdef __cplusplus
 extern "C" {
@@ -606,6 +635,21 @@ bruit_status bruit_core_snapshot_done(bruit_core *core, uint64_t now, int error)
 
 // Makes a snapshot due at once. Call this and store the snapshot before bruit_core_free.
 bruit_status bruit_core_last_snapshot(bruit_core *core);
+
+// Stores a new subscriber for `count` topics, or for all if `count` is 0. It gets the messages that arrive after this
+// call, whatever other subscribers and bruit_subscribe want. `flags` is 0, or a sum of BRUIT_IN_ORDER and
+// BRUIT_WITH_OWN. A node can have 256 subscribers. Free it with bruit_subscriber_free.
+bruit_status bruit_subscriber_new(const bruit_node *node, const char *const *topics, size_t count, uint32_t flags, bruit_subscriber **subscriber);
+
+// Stores the next message of a subscriber, without a copy of its payload. Waits for it: a timeout of 0 does not wait,
+// and a negative one has no limit. Returns BRUIT_ENDED when the node has ended and all is read. Allocates no memory.
+bruit_status bruit_subscriber_next(bruit_subscriber *subscriber, int timeout_ms, bruit_message *message);
+
+// Like bruit_fd, for the messages of a subscriber and bruit_subscriber_next.
+int bruit_subscriber_fd(const bruit_subscriber *subscriber);
+
+// Ends a subscription and frees the subscriber, before or after its node. Null is ignored.
+void bruit_subscriber_free(bruit_subscriber *subscriber);
 
 // Replaces all tags of this node. They have the same form as in bruit_config; null removes all. The other members
 // report the node as BRUIT_UP again, so use tags for what changes a few times a day at most.

@@ -19,6 +19,7 @@ mod questions;
 mod sans_io;
 mod shared_keys;
 mod storage;
+mod subscriber;
 mod tags;
 #[path = "linked/terminal/text.rs"]
 mod text;

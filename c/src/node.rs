@@ -62,28 +62,28 @@ impl bruit_node {
                 // An event may have arrived just before the node ended.
                 return self.take(data).ok_or_else(|| fail(BRUIT_ENDED, "the node has ended"));
             }
-            let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            if left == Some(Duration::ZERO) {
-                return Err(fail(BRUIT_TIMEOUT, "nothing has come in time"));
-            }
-            self.sleep(left)?;
+            sleep(&self.readiness, deadline)?;
         }
     }
+}
 
-    /// Sleeps until an event may be waiting, or until the time `left` is over. Unlike [`Handle::next`], this method
-    /// allocates nothing, and returns when a signal handler has run.
-    fn sleep(&self, left: Option<Duration>) -> Result<(), bruit_status> {
-        // Round up, so that the last millisecond is no busy loop.
-        let left = left.map_or(-1, |left| c_int::try_from(left.as_millis() + 1).unwrap_or(c_int::MAX));
-        let mut watched = libc::pollfd { fd: self.readiness.as_raw_fd(), events: libc::POLLIN, revents: 0 };
-        // SAFETY: the pointer is to one `pollfd`, which outlives the call.
-        if unsafe { libc::poll(&raw mut watched, 1, left) } >= 0 {
-            return Ok(());
-        }
-        let error = std::io::Error::last_os_error();
-        let interrupted = error.kind() == std::io::ErrorKind::Interrupted;
-        Err(fail(if interrupted { BRUIT_INTERRUPTED } else { BRUIT_SYSTEM }, error))
+/// Sleeps until the descriptor may be readable. Fails if the deadline is over. Unlike [`Handle::next`], this allocates
+/// nothing, and returns when a signal handler has run.
+pub(crate) fn sleep(readiness: &Readiness, deadline: Option<Instant>) -> Result<(), bruit_status> {
+    let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+    if left == Some(Duration::ZERO) {
+        return Err(fail(BRUIT_TIMEOUT, "nothing has come in time"));
     }
+    // Round up, so that the last millisecond is no busy loop.
+    let left = left.map_or(-1, |left| c_int::try_from(left.as_millis() + 1).unwrap_or(c_int::MAX));
+    let mut watched = libc::pollfd { fd: readiness.as_raw_fd(), events: libc::POLLIN, revents: 0 };
+    // SAFETY: the pointer is to one `pollfd`, which outlives the call.
+    if unsafe { libc::poll(&raw mut watched, 1, left) } >= 0 {
+        return Ok(());
+    }
+    let error = std::io::Error::last_os_error();
+    let interrupted = error.kind() == std::io::ErrorKind::Interrupted;
+    Err(fail(if interrupted { BRUIT_INTERRUPTED } else { BRUIT_SYSTEM }, error))
 }
 
 /// Returns the duration for a number of milliseconds. A negative number means that there is no limit.

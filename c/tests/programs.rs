@@ -78,6 +78,12 @@ fn two_nodes_exchange_messages_and_keys() {
 }
 
 #[test]
+fn each_subscriber_has_its_own_messages() {
+    let program = compile("subscribers", &["tests/subscribers.c"], &["-lbruit"]);
+    run(&program, &[]);
+}
+
+#[test]
 fn cores_without_sockets_form_a_cluster() {
     let program = compile("core", &["tests/core.c"], &["-lbruit"]);
     run(&program, &[]);
