@@ -25,7 +25,7 @@
 //! All futures of this crate can be dropped at any time, for example by `tokio::select!`.
 //!
 //! - [`Node::next`] takes an item out of its queue only at the moment at which it returns the item. So nothing is lost.
-//!   The same holds for [`Views::next`] and [`Watch::next`].
+//!   The same holds for [`Subscriber::next`], [`Views::next`] and [`Watch::next`].
 //! - A command, such as [`Node::publish`], reaches the node as a whole or not at all. If its future is dropped before
 //!   it is complete, the command may still be carried out.
 
@@ -38,6 +38,8 @@ mod keys;
 mod pipe;
 mod poll;
 mod questions;
+mod subscriber;
+mod turns;
 mod views;
 mod write_queue;
 
@@ -58,6 +60,7 @@ use tokio::time::sleep;
 use crate::helper::Helper;
 pub use crate::keyring::ClusterKeys;
 pub use crate::questions::{Answers, Questions};
+pub use crate::subscriber::Subscriber;
 pub use crate::views::{Views, Watch};
 use crate::write_queue::WriteQueue;
 
@@ -94,6 +97,7 @@ pub async fn start(builder: Builder) -> Result<Node, StartError> {
 /// | ask other members, and answer them | [`ask`](Self::ask), [`answer`](Self::answer) |
 /// | choose which rumors to receive, and send one | [`subscribe`](Self::subscribe), [`publish`](Self::publish) |
 /// | receive rumors, events, and notices for the operator | [`next`](Self::next) |
+/// | give a task its own copy of some topics | [`subscriber`](Self::subscriber) |
 /// | stop getting work, then leave the cluster | [`announce_departure`](Self::announce_departure), [`shutdown`](Self::shutdown) |
 ///
 /// [`Node::call`] reaches all other methods of the [`Handle`]. Any number of tasks may call at once: calls wait for

@@ -2,14 +2,14 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use bruit::net::{self, Answer, Asked};
 use bruit::{Question, QuestionError};
 use futures_core::Stream;
-use tokio::task::coop;
 
 use crate::Node;
+use crate::turns::in_turn;
 
 impl Node {
     /// Asks the members that a question selects, this node included if it is among them. If other questions take the
@@ -76,7 +76,7 @@ impl Stream for Answers {
     type Item = Answer;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Answer>> {
-        cooperate(cx, |cx| self.0.poll_next(cx))
+        in_turn(cx, |cx| self.0.poll_next(cx))
     }
 }
 
@@ -96,14 +96,6 @@ impl Stream for Questions {
     type Item = Asked;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Asked>> {
-        cooperate(cx, |cx| self.0.poll_next(cx))
+        in_turn(cx, |cx| self.0.poll_next(cx))
     }
-}
-
-/// Calls `poll`, but lets other tasks run from time to time, even if it is always ready.
-fn cooperate<T>(cx: &mut Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
-    let budget = ready!(coop::poll_proceed(cx));
-    let item = ready!(poll(cx));
-    budget.made_progress();
-    Poll::Ready(item)
 }

@@ -2,11 +2,12 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use bruit::net::{self, KeyChange, View};
 use futures_core::Stream;
-use tokio::task::coop;
+
+use crate::turns::in_turn;
 
 /// The present view of a node, and then each next one; see [`net::Views`]. A slow reader skips some.
 #[derive(Debug)]
@@ -50,12 +51,4 @@ impl Stream for Watch {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<KeyChange>> {
         in_turn(cx, |cx| self.0.poll_next(cx))
     }
-}
-
-/// Calls `poll`, but lets other tasks run from time to time, even if it always has an item.
-fn in_turn<T>(cx: &mut Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
-    let budget = ready!(coop::poll_proceed(cx));
-    let item = ready!(poll(cx));
-    budget.made_progress();
-    Poll::Ready(item)
 }

@@ -44,6 +44,9 @@ macro_rules! in_both_ways {
     )*};
 }
 
+// It is declared after the macro, which it uses.
+mod subscribers;
+
 in_both_ways! {
     a_cancelled_next_loses_nothing,
     each_clone_is_a_stream_that_ends_with_the_node,
