@@ -124,6 +124,9 @@ class Connection:
         self.closed = False
         self._pid = os.getpid()
         self._partial = bytearray()
+        # Whole lines that have arrived, the next one last, and how many of their bytes are still in the socket.
+        self._lines: list[str] = []
+        self._peeked = 0
         # Guards each use of the socket. No thread waits while it holds this lock.
         self._lock = threading.RLock()
         self._sending = threading.Lock()
@@ -175,16 +178,23 @@ class Connection:
         self.check_own()
         with self._lock:
             self._check_open()
-            while not self._partial.endswith(b"\n"):
-                # Further lines stay in the socket, where they wake other readers.
+            while not self._lines:
                 try:
-                    ahead = self._socket.recv(max(2048, len(self._partial)), socket.MSG_PEEK)
+                    ahead = self._socket.recv(1 << 15, socket.MSG_PEEK)
                 except BlockingIOError:
                     return None
                 if not ahead:
                     raise ConnectionError(f"the agent at {self.path} has closed the connection")
-                self._partial += self._socket.recv(ahead.find(b"\n") + 1 or len(ahead))
-            text, self._partial = self._partial, bytearray()
+                self._peeked = ahead.rfind(b"\n") + 1
+                if self._peeked:
+                    whole, self._partial = self._partial + ahead[: self._peeked - 1], bytearray()
+                    self._lines = whole.decode().split("\n")[::-1]
+                else:
+                    self._partial += self._socket.recv(len(ahead))
+            # The lines stay in the socket until the last one is taken, so they wake other readers.
+            while len(self._lines) == 1 and self._peeked:
+                self._peeked -= len(self._socket.recv(self._peeked)) or self._peeked
+            text = self._lines.pop()
         line: Line = json.loads(text)
         if "error" in line and "code" in line:
             raise Refused(line)
