@@ -137,7 +137,8 @@ fn an_agent_that_hands_over_refuses_writes_and_obeys_a_second_signal() {
             format!("leave_on_term = {leaves}\nleave_timeout = \"1h\"\n[protocol]\nbytes_per_second = 100000\n");
         let config = config + "[limits]\nrumor_bytes = 16000000\n";
         let [mut a, b] = pair_with(&scratch(&format!("handing-{leaves}")), &config);
-        let published = shell(&a, "$0 publish t --lines", &format!("{:0900}\n", 0).repeat(4_000));
+        // The agent accepts these at once, and needs about ten seconds to send them.
+        let published = shell(&a, "$0 publish t --lines", &format!("{:0900}\n", 0).repeat(1_000));
         assert_eq!(published.code, 0, "{}", published.stderr);
         a.signal("TERM");
         until("writes are refused", || a.ask(&["set", "k", "v"]).stderr.contains("is ending"));
