@@ -16,7 +16,7 @@ impl Node {
     /// Returns the number of this node's rumors that most members have not confirmed yet.
     #[cfg(feature = "net")]
     pub(crate) fn unconfirmed_rumors(&self) -> u32 {
-        self.rumors.own.unconfirmed().rumors.try_into().unwrap_or(u32::MAX)
+        self.rumors.flow.own.unconfirmed().rumors.try_into().unwrap_or(u32::MAX)
     }
 
     /// Changes who wants the rumors of a topic, or of all topics with `None`.
