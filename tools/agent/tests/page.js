@@ -507,6 +507,17 @@ alone("the keyboard does what it seems to", async t => {
     assert.deepEqual([await focused(page), await page.locator("#detail").isVisible()], ["search", false]);
   });
 
+  await check("the page shows the rounds, what is published, and ages as estimates", 1280, async page => {
+    await edit(page, "/status.json", status => {
+      status.traffic.published_s = 500;
+      Object.assign(status.messages[0], { age_p50_us: 60, age_p99_us: 1500 });
+    });
+    await sees(page.locator("#messages"), "publishes 500 rumors");
+    await sees(page.locator("#tiles"), /\u2191\s500\/s/);
+    await sees(page.locator("#messages"), "~1.5 ms");
+    assert.equal(await page.locator("#rounds tbody").getByText("\u2264").count(), 3);
+  });
+
   await check("the focus stays on a row that moves", 1280, async page => {
     await page.locator("#members").getByRole("link", { name: "web" }).focus();
     await edit(page, "/status.json", status => { status.members.at(-1).state = "dead"; });
