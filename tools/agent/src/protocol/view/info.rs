@@ -215,9 +215,13 @@ pub struct Voters {
     pub known: u32,
     /// The number of voters that the agent's configuration declares.
     pub declared: u32,
-    /// Voters that run, but do not count as up because they have no seat.
-    #[serde(default)]
+    /// Voters that run, but do not count as up because they have no seat. Missing if there are none.
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub without_seat: u32,
+}
+
+const fn is_zero(number: &u32) -> bool {
+    *number == 0
 }
 
 impl Voters {
