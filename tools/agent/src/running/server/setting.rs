@@ -15,7 +15,7 @@ const BATCH_MAX: usize = 1_024;
 
 /// Answers `first`, and the plain writes that wait behind it in the buffer of `reader`.
 pub fn answer_all(reader: &mut BufReader<&Stream>, replica: &Replica, first: PlainWrite) -> io::Result<()> {
-    let asker = Asker::new(*reader.get_ref());
+    let asker = Asker::new(reader.get_ref());
     let later = std::iter::from_fn(|| take_plain(reader));
     let requests: Vec<PlainWrite> = std::iter::once(first).chain(later).take(BATCH_MAX).collect();
     let mut answers = Vec::new();
