@@ -284,9 +284,12 @@ impl Members {
         self.timing.settle
     }
 
-    /// Notes that the embedder should read the member at a slot again.
+    /// Notes that the embedder should read the member at a slot again, and whether a seed leads to it.
     pub(crate) fn note_changed(&mut self, slot: MemberSlot) {
         self.changed.insert(slot);
+        if self.table.at(slot).is_some_and(|member| member.state == crate::wire::State::Alive) {
+            self.join.targets.note_led_home(&[self.table.addr(slot)]);
+        }
     }
 }
 

@@ -35,7 +35,18 @@ pub fn boot(n: u32) -> BootId {
 
 /// Returns the answer of a node that is alone and does not know this node.
 pub fn cookie(nonce: u64, status: SeedStatus) -> Cookie {
-    Cookie { nonce, cookie: 0, uptime_ms: 0, is_ready: true, status, held: None, members: 1, end: 0, observed: addr(0) }
+    Cookie {
+        nonce,
+        cookie: 0,
+        uptime_ms: 0,
+        is_ready: true,
+        is_founder: false,
+        status,
+        held: None,
+        members: 1,
+        end: 0,
+        observed: addr(0),
+    }
 }
 
 /// Returns the profile of the live node with the number `n`.

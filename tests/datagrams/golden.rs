@@ -46,6 +46,7 @@ pub fn records(kind: Kind) -> Vec<Record> {
             cookie,
             uptime_ms: 86_400_000,
             is_ready: true,
+            is_founder: false,
             status: SeedStatus::Joined,
             held: Some(Held {
                 incarnation: Incarnation::new(2, 0),

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use bruit::{Class, Event, Profile, Publication, Span, Topic};
+use bruit::{Class, Event, Notice, Profile, Publication, Span, Topic};
 use bruit_sim::{Death, HostId, Spec, World};
 
 use super::support::{boot, conflicts, events, named_cluster};
@@ -54,6 +54,50 @@ fn reused_addresses_merge_no_clusters() {
             assert_eq!(conflicts(&world), 0, "{case}");
         }
     }
+}
+
+#[test]
+fn the_address_of_a_former_seed_merges_no_clusters_until_it_is_joined() {
+    for (leaves, pause) in [(false, 0), (true, 1), (true, 900)] {
+        let case = format!("leaves {leaves}, after {pause} s");
+        let mut world = World::new(pause);
+        let (mut a, b) = (three(&mut world, "a", true), three(&mut world, "b", true));
+        let seed = a.remove(0);
+        if leaves {
+            world.leave(seed).expect("a member");
+            world.run_for(Span::secs(1));
+        }
+        world.crash(seed, Death::Silent);
+        world.run_for(Span::secs(pause));
+        world.restart(b[2], Some(world.addr(seed)), &[world.addr(b[0])]).expect("it starts");
+        world.run_for(Span::secs(700));
+        assert_only_each_other(&world, &a, &case);
+        assert_only_each_other(&world, &b, &case);
+        let report = Notice::OtherCluster { at: world.addr(b[2]) };
+        assert!(a.iter().any(|host| world.notices(*host).any(|(_, notice)| notice == report)), "{case}");
+
+        world.join(a[0], &[world.addr(b[2])]);
+        run_until_all_see(&mut world, 5, Span::secs(10));
+    }
+}
+
+/// All seeds are replaced at once, under new names, and form a cluster before the last member greets them.
+#[test]
+fn the_successors_of_the_seeds_unite_with_the_remaining_members() {
+    let mut world = World::new(1);
+    let a = three(&mut world, "a", false);
+    let addrs = [a[0], a[1]].map(|host| world.addr(host));
+    world.pause(a[2]);
+    a[..2].iter().for_each(|host| world.crash(*host, Death::Silent));
+    for (nth, addr) in addrs.into_iter().enumerate() {
+        let spec = Spec { addr: Some(addr), ..Spec::new(&format!("new{nth}"), params(Profile::Lan, 16)) };
+        world.start(&spec, &addrs).expect("a good spec");
+    }
+    world.run_for(Span::secs(10));
+    world.resume(a[2]);
+    world.run_for(Span::secs(60));
+    run_until_all_see(&mut world, 3, Span::secs(120));
+    assert!(world.node(a[2]).expect("it runs").members().any(|member| member.name == "new1"));
 }
 
 #[test]

@@ -474,6 +474,7 @@ impl Stage {
                 cookie: 7,
                 uptime_ms: u.arbitrary()?,
                 is_ready: true,
+                is_founder: false,
                 status: *u.choose(SeedStatus::ALL)?,
                 held: generate::held(u, &CAST)?,
                 members: 1,

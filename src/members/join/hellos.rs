@@ -278,6 +278,8 @@ impl Joining {
         cookie: &Cookie,
     ) -> Option<SocketAddr> {
         let target = self.targets.by_nonce(cookie.nonce)?;
+        // The target has become a member since this node began to join.
+        self.is_founder |= cx.phase() == Phase::Joining && target.was_joining() && cookie.status == SeedStatus::Joined;
         target.nonce = 0;
         target.answer = Some(Answer { id: sender.id, at: cx.now(), status: cookie.status });
         target.unopened_at = None;
@@ -295,6 +297,7 @@ impl Joining {
     /// Ends the joining, because this node becomes a member with this incarnation.
     pub(super) fn end_joining(&mut self, cx: &mut Context, incarnation: Incarnation, is_founder: bool) {
         self.step = JoinStep::HELLOS;
+        self.is_founder = (self.is_founder || is_founder) && !self.recall.is_restored();
         self.names.take_name(cx.now(), incarnation, is_founder);
         cx.disarm(Timer::Join);
         self.targets.retain(|target| target.kind == TargetKind::Seed);

@@ -50,6 +50,8 @@ pub(crate) struct Joining {
     pub known_from: Instant,
     /// The search for the members of the restored snapshot.
     pub recall: Recall,
+    /// Whether this node has founded its cluster, alone or with other joining nodes, and had no snapshot.
+    pub is_founder: bool,
 }
 
 impl Joining {
@@ -93,6 +95,7 @@ impl Joining {
             known_from: now,
             cluster_has_state: false,
             recall: Recall::default(),
+            is_founder: false,
         }
     }
 

@@ -6,6 +6,10 @@
 //! nothing, since a host keeps them when it is moved. A node that has founded a cluster and is still alone has nothing to
 //! keep apart, and is accepted in place of the lost member with its name and address.
 //!
+//! A seed's address can be reused too. Once a member has had it, an unknown node there must have that member's name, or
+//! have founded its cluster, as a seed does that restarts without a folder. Any other one has joined a cluster that
+//! existed before it. The operator can still unite the two, by naming the seed again.
+//!
 //! A restored node can return to its former cluster while its seeds are silent. If none of them has been a member there,
 //! the host may have been moved, and must not unite the two clusters later. So the rule then holds for its seeds too.
 //!
@@ -28,7 +32,7 @@ use crate::wire::{Cookie, Held, SeedStatus};
 pub(super) enum Trust {
     ThisCluster,
     Unknown,
-    /// A member of another cluster has answered at this address of a lost member, or of a seed that is in doubt.
+    /// A member of another cluster has answered at this address of a lost member, or of a seed that is not trusted.
     OtherCluster(SocketAddr),
 }
 
@@ -103,8 +107,16 @@ impl Joining {
         }
         let target = self.targets.iter().find(|target| target.nonce == cookie.nonce && cookie.nonce != 0);
         let Some(target) = target else { return Trust::granted_if(cx.phase() == Phase::Joining) };
+        let may_be_successor = |addr| {
+            cookie.status == SeedStatus::Joining
+                || cookie.is_founder
+                || former.last_addr(table, sender.id) == Some(addr)
+        };
         match target.kind {
             TargetKind::Seed if target.is_in_doubt && cx.is_member() && cookie.members > 1 => {
+                Trust::OtherCluster(target.addr)
+            }
+            TargetKind::Seed if target.has_led_home && cx.is_member() && !may_be_successor(target.addr) => {
                 Trust::OtherCluster(target.addr)
             }
             TargetKind::Seed => Trust::granted_if(!target.is_name_holder || sender.id == cx.me.id),
@@ -123,7 +135,10 @@ impl Joining {
         let is_of_cluster = |seed: &JoinTarget| table.has_addr(seed.addr) || self.recall.has_addr(seed.addr);
         let has_returned = self.recall.is_restored() && table.len() > 1 && !self.has_seed_answered();
         let is_in_doubt = has_returned && !self.other_seeds().any(is_of_cluster);
-        self.targets.iter_mut().for_each(|seed| seed.is_in_doubt = is_in_doubt);
+        for seed in self.targets.iter_mut() {
+            seed.is_in_doubt = is_in_doubt;
+            seed.has_led_home = table.has_addr(seed.addr) || self.recall.has_addr(seed.addr);
+        }
     }
 
     /// Trusts the node that has answered at `addr` if it is a lost member that has restarted, founded a cluster, and is

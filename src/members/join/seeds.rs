@@ -66,6 +66,7 @@ impl Joining {
         debug_assert_eq!(cx.phase(), Phase::Joining);
         let now = cx.now();
         self.started_at = now;
+        self.is_founder = false;
         self.silence_notice_at = None;
         self.step = JoinStep::HELLOS;
         self.hello_rounds = 0;

@@ -100,6 +100,9 @@ pub struct JoinTarget {
     /// Whether this seed may be of another cluster, because this node has [returned](super::other_clusters) to that of
     /// its snapshot without any of its seeds.
     pub is_in_doubt: bool,
+    /// Whether this seed has led into this node's cluster since the operator last named it. If a stranger answers there
+    /// later, the address [may have gone to another cluster](super::other_clusters).
+    pub has_led_home: bool,
     /// The nonce of the unanswered hellos to the address; 0 if there are none.
     pub nonce: u64,
     /// The last answer to a hello; `None` before the first one.
@@ -287,6 +290,7 @@ impl JoinTargets {
             joiner: None,
             is_name_holder: false,
             is_in_doubt: false,
+            has_led_home: false,
             nonce: 0,
             answer: None,
             leads_back: LeadsBack::No,
@@ -338,6 +342,20 @@ impl JoinTargets {
                 self.targets.iter_mut().find(|entry| entry.is_some_and(|target| target.is_name_holder))
         {
             *holder = None;
+        }
+    }
+
+    /// Notes that these addresses have led into this node's cluster.
+    pub(crate) fn note_led_home(&mut self, addrs: &[SocketAddr]) {
+        for target in self.iter_mut().filter(|target| addrs.contains(&target.addr)) {
+            target.has_led_home = true;
+        }
+    }
+
+    /// Lets these seeds lead to any cluster again, unless a member is up there.
+    pub(crate) fn trust_again(&mut self, seeds: &[SocketAddr], table: &Table, roster: &Roster) {
+        for target in self.iter_mut().filter(|target| seeds.contains(&target.addr)) {
+            target.has_led_home = target.member(table, roster).is_some();
         }
     }
 

@@ -277,6 +277,7 @@ impl Members {
             cookie: self.join.cookies.make(now, outgoing.to, boot),
             uptime_ms: cx.uptime().as_millis(),
             is_ready: cx.life.ready_status() == crate::wire::ReadyStatus::Ready,
+            is_founder: self.join.is_founder,
             status,
             held: self.former.held(&self.table, asker).or_else(of_log),
             members: if is_refusal { NOT_ADMITTED } else { self.roster.up_count() },

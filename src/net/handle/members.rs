@@ -89,6 +89,17 @@ impl Handle {
         self.0.commands.request(move |turn| turn.input(Input::Join(&needed)))
     }
 
+    /// Passes on the result of a later lookup of the seeds; see `Node::renew_seeds`.
+    ///
+    /// # Errors
+    /// As for [`Handle::join`].
+    pub(crate) fn renew_seeds(&self, seeds: &[SocketAddr], have_moved: bool) -> Result<(), CommandError> {
+        seeds.chunks(SEEDS_PER_COMMAND).try_for_each(|some| {
+            let needed: Vec<_> = some.iter().copied().filter(|seed| self.0.shared.fixed.needs_seed(*seed)).collect();
+            self.0.commands.request(move |turn| turn.node.renew_seeds(turn.now, &needed, have_moved))
+        })
+    }
+
     /// Forgets the seeds that have not answered; see [`Node::forget_silent_seeds`](crate::Node::forget_silent_seeds).
     ///
     /// # Errors

@@ -161,6 +161,7 @@ impl Seeds {
             max,
             given: given.iter().copied().collect(),
             named: Named::default().after(found),
+            have_led_home: BTreeSet::new(),
             failures: Failures::default(),
             pause: PAUSE_MIN,
         };
@@ -202,7 +203,7 @@ impl Named {
 /// The thread that resolves the seeds. It holds no [`Handle`] while it waits, since that would keep the node running.
 ///
 /// The names are resolved again and again while the node runs, because the addresses of other members change. If a name
-/// leads to another cluster with the same label, the two clusters merge.
+/// leads to another cluster with the same label, the two clusters merge, unless it has led to this one and no longer does.
 /// An address to which no name leads any more stops being a seed, since another cluster may get it.
 struct Keeper<H> {
     host: H,
@@ -215,6 +216,8 @@ struct Keeper<H> {
     given: BTreeSet<SocketAddr>,
     /// The addresses to which the seeds have resolved, and which the node was not told to forget.
     named: Named,
+    /// The seeds that have led to a member since the operator last named them.
+    have_led_home: BTreeSet<Seed>,
     failures: Failures,
     pause: Duration,
 }
@@ -233,9 +236,11 @@ impl<H: Host> Keeper<H> {
                 Ok(Order::MemberGone) => has_one_gone = true,
                 Ok(Order::Only(seeds)) => {
                     (self.seeds, self.given, self.failures) = (seeds, BTreeSet::new(), Failures::default());
+                    self.have_led_home.retain(|seed| self.seeds.contains(seed));
                     at_once = true;
                 }
                 Ok(Order::Also(seeds)) => {
+                    self.have_led_home.retain(|seed| !seeds.contains(seed));
                     let new: Vec<Seed> = seeds.into_iter().filter(|seed| !self.seeds.contains(seed)).collect();
                     at_once = !new.is_empty();
                     self.seeds.extend(new);
@@ -313,7 +318,9 @@ impl<H: Host> Keeper<H> {
         self.given.retain(|addr| found.addrs.contains(addr));
         self.given.extend(&new);
         let others = self.host.others(handle, &new);
-        let joined = match if others.is_empty() { Ok(()) } else { handle.join(&others) } {
+        let moved = self.moved_addrs(handle, found, &known);
+        let (moved, others): (Vec<_>, Vec<_>) = others.iter().partition(|addr| moved.contains(addr));
+        let joined = match handle.renew_seeds(&others, false).and_then(|()| handle.renew_seeds(&moved, true)) {
             // All seeds now lead to this node itself. So let the node forget the seed addresses that do not answer,
             // instead of waiting for them before it founds a cluster.
             Ok(()) if self.waits_for_itself(handle, found) => handle.forget_silent_seeds(),
@@ -328,6 +335,17 @@ impl<H: Host> Keeper<H> {
                 self.host.cannot_join(&new, error);
             }
         }
+    }
+
+    /// Returns the addresses of the seeds that have led to a member before, and now lead to none. Another cluster may have
+    /// got their names. `known` has the addresses of the other members that are up.
+    fn moved_addrs(&mut self, handle: &Handle, found: &Found, known: &BTreeSet<SocketAddr>) -> BTreeSet<SocketAddr> {
+        let (all, others) = (found.addrs.iter().zip(&found.sources), self.host.others(handle, &found.addrs));
+        let at_home = all.clone().filter(|(addr, _)| known.contains(addr) || !others.contains(addr));
+        let lead_home: BTreeSet<&Seed> = at_home.map(|(_, seed)| seed).collect();
+        self.have_led_home.extend(lead_home.iter().copied().cloned());
+        let moved = all.filter(|(_, seed)| self.have_led_home.contains(seed) && !lead_home.contains(seed));
+        moved.map(|(addr, _)| *addr).collect()
     }
 
     /// Whether this node is still joining although no seed leads to another node.

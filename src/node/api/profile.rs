@@ -36,6 +36,18 @@ impl Node {
         is_member
     }
 
+    /// Gives a member the addresses to which its seeds have been resolved again. Unlike [`Node::join`], this is no request
+    /// to unite with another cluster. `have_moved` says that their names have led to members before, and now lead to none.
+    #[cfg(feature = "net")]
+    pub(crate) fn renew_seeds(&mut self, now: Instant, seeds: &[SocketAddr], have_moved: bool) -> Result<(), crate::types::Refusal> {
+        self.set_now(now);
+        let added = self.members.join.add_seeds(&mut self.cx, &self.members.table, seeds);
+        if have_moved {
+            self.members.join.targets.note_led_home(seeds);
+        }
+        added
+    }
+
     /// Replaces all tags of this node, without a restart. If they are the same as before, nothing happens.
     ///
     /// If this node is a member, it begins its next generation, because the others accept new tags only with a new

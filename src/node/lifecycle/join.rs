@@ -23,6 +23,8 @@ impl Node {
     /// Adds seeds. An idle node begins to join, and a member looks for other parts of the cluster at the new seeds.
     pub(crate) fn on_join(&mut self, seeds: &[SocketAddr]) -> Result<(), Refusal> {
         self.members.join.add_seeds(&mut self.cx, &self.members.table, seeds)?;
+        // The operator may be asking to unite two clusters.
+        self.members.join.targets.trust_again(seeds, &self.members.table, &self.members.roster);
         if self.cx.phase() == Phase::Idle {
             self.members.set_phase(&mut self.cx, Phase::Joining);
             self.start_joining();

@@ -16,8 +16,9 @@
 //!  0  nonce u64 of the hello     8  cookie u64              16  sender's uptime in milliseconds u64
 //! 24  held incarnation u64      32  held boot id u64        40  members u32         44  end of the member list u32
 //! 48  held address (18 bytes)   66  observed address (18 bytes)
-//! 84  status u8                 85  held state u8 (255: nothing is held)            86  ready u8     87  imported u8
+//! 84  status u8                 85  held state u8 (255: nothing is held)            86  flags u8     87  imported u8
 //! ```
+//! Bit 0 of the flags says that the sender is ready, and bit 1 that it is a founder.
 //! The cookie is a number that the receiver must return when it requests the list of members. This proves that it
 //! receives datagrams at its address. `held` is the last record that the sender has of a member with the receiver's
 //! name. The status says whether the sender can admit the receiver (see [`SeedStatus`]).
@@ -194,6 +195,8 @@ pub struct Cookie {
     pub uptime_ms: u64,
     /// Whether the answering node holds the replicated state of its cluster.
     pub is_ready: bool,
+    /// Whether the answering node has founded its cluster, alone or with other joining nodes, and had no snapshot.
+    pub is_founder: bool,
     /// Whether the answering node is a member and can admit the asking node.
     pub status: SeedStatus,
     /// The last record that the answering node has of a member with the asking node's name, if there is one.
@@ -223,12 +226,15 @@ pub struct RawCookie {
     observed: RawAddr,
     status: u8,
     held_state: u8,
-    ready: u8,
+    flags: u8,
     imported: u8,
 }
 
 /// The code in the field `held_state` if the answering node has no record of the asking node's name.
 const NOTHING_HELD: u8 = 255;
+/// The flags of a cookie.
+const READY: u8 = 1;
+const FOUNDER: u8 = 2;
 
 const _: () = {
     assert!(size_of::<RawCookie>() == 88 && align_of::<RawCookie>() == 1);
@@ -267,7 +273,7 @@ impl RawCookie {
             observed: RawAddr::new(cookie.observed),
             status: cookie.status as u8,
             held_state: held.map_or(NOTHING_HELD, |h| h.state as u8),
-            ready: u8::from(cookie.is_ready),
+            flags: (u8::from(cookie.is_ready) * READY) | (u8::from(cookie.is_founder) * FOUNDER),
             imported: 0,
         }
     }
@@ -288,7 +294,8 @@ impl RawCookie {
             nonce: self.nonce.get(),
             cookie: self.cookie.get(),
             uptime_ms: self.uptime_ms.get(),
-            is_ready: self.ready == 1,
+            is_ready: self.flags & READY != 0,
+            is_founder: self.flags & FOUNDER != 0,
             status: *SeedStatus::ALL.get(usize::from(self.status))?,
             held,
             members: self.members.get(),
@@ -303,7 +310,7 @@ impl Record for RawCookie {
         let nothing_held =
             (self.held_incarnation, self.held_boot, self.held_addr) == (U64::ZERO, U64::ZERO, RawAddr::NONE);
         self.imported <= 1
-            && self.ready <= 1
+            && self.flags & !(READY | FOUNDER) == 0
             && self.held_addr.check_optional()
             && (self.held_state != NOTHING_HELD || nothing_held)
             && self.get().is_some()

@@ -404,6 +404,7 @@ fn cookie(u: &mut Unstructured<'_>, cast: &[Actor]) -> Result<Cookie> {
         cookie: u.arbitrary()?,
         uptime_ms: u.arbitrary()?,
         is_ready: u.arbitrary()?,
+        is_founder: u.arbitrary()?,
         status: *u.choose(SeedStatus::ALL)?,
         held: held(u, cast)?,
         members: small(u)?,

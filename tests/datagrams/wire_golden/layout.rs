@@ -267,7 +267,7 @@ fn section(cut: &mut Cut<'_>) {
         "surveyed" => {
             cut.hex(4, "nonce");
             cut.number(6, "complete up to");
-            cut.named("readiness", &["starting", "founding", "behind", "ready"]);
+            cut.named("readiness", &["starting", "founding", "behind", "flags: bit 0 ready, bit 1 founder"]);
             cut.reserved(1);
             cut.hex(8, "membership fingerprint");
             cut.hex(8, "rumor root");

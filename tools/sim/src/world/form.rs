@@ -185,6 +185,7 @@ impl SimulatedSeed<'_> {
             cookie: 0,
             uptime_ms: u32::MAX.into(),
             is_ready: true,
+            is_founder: false,
             status: SeedStatus::Joined,
             held: None,
             members: self.members.len() as u32,
