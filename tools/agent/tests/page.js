@@ -315,6 +315,13 @@ alone("members, keys, limits and links have details", lookCloser);
 alone("findings end with their cause", async t => {
   const [a, , victim] = await cluster(["a", "--http-values"], ["b"], ["victim"]);
 
+  await t.test("a test from before a failure claims no working links", () => onPage(a, 1280, async page => {
+    await sees(page.locator("#findings"), "All 6 links in the picture work");
+    await edit(page, "/status.json", ({ members }) => { members.find(m => m.name === "victim").state = "dead"; });
+    await sees(page.locator("#findings"), "victim stopped answering after the last test");
+    assert.equal(await page.locator("#matrix .hears").count(), 2);
+  }));
+
   await t.test("a restart is no fault of the network", () => onPage(a, 1280, page => onPage(a, 1280, async behind => {
     victim.agent.kill("SIGKILL");
     for (const it of [page, behind]) {
@@ -371,6 +378,7 @@ alone("findings end with their cause", async t => {
 alone("conflicts are counted, and keys are found as they are shown", async t => {
   const [[a], [b]] = [await cluster(["a", "--http-values"]), await cluster(["b"])];
   for (let n = 0; n < 41; n++) for (const agent of [a, b]) run(agent, "set", `dir\\\\${n}`, `C:\\temp\\${agent.number}`);
+  for (const agent of [a, b]) run(agent, "set", "dir\\\\0", `${agent.number}`.padEnd(400, "x"));
   run(b, "join", a.addr);
 
   await t.test("41 conflicts are 41", () => onPage(a, 390, async page => {
@@ -381,6 +389,12 @@ alone("conflicts are counted, and keys are found as they are shown", async t => 
   await t.test("values have single backslashes", () => onPage(a, 390, async page => {
     await page.getByText("Shared keys", { exact: true }).click();
     await sees(page.locator("#keys"), `\u201cC:\\temp\\${a.number}\u201d`);
+  }));
+
+  await t.test("a long value hides no other", () => onPage(a, 390, async page => {
+    await page.getByText("Shared keys", { exact: true }).click();
+    await page.locator("#prefix").fill("dir\\0");
+    for (const agent of [a, b]) await sees(page.locator("#keys"), new RegExp(`\u201c${agent.number}x+\u2026\u201d`));
   }));
 
   await t.test("a key with a backslash is found", () => onPage(a, 390, async page => {
@@ -415,6 +429,12 @@ alone("long text keeps to its place", async t => {
     await page.locator("#members").getByRole("link", { name }).click();
     await sees(page.locator("#facts"), zone);
     assert.ok(await fits(page));
+  }));
+
+  await t.test("the table of messages fits a phone", () => onPage(first, 390, async page => {
+    await edit(page, "/status.json", ({ messages }) => messages.forEach(m => Object.assign(m, { per_s: 123456, age_p50_us: 12300, age_p99_us: 456000 })));
+    await sees(page.locator("#messages"), "456 ms");
+    assert.ok(await page.locator("#messages .scroll").evaluate(it => it.scrollWidth <= it.clientWidth));
   }));
 
   await t.test("the tags of all members stay in sight", () => onPage(first, 1280, async page => {
@@ -498,6 +518,18 @@ alone("the keyboard does what it seems to", async t => {
       await page.keyboard.press("Enter");
       await opens(page, "web");
     }
+  });
+
+  await t.test("a new tab with a member in its address has the focus in the details", async () => {
+    const page = await open(first, [], "#member=web", 390);
+    page.setDefaultTimeout(10_000);
+    await page.setViewportSize({ width: 390, height: 300 });
+    await opens(page, "web");
+    await page.keyboard.press("PageDown");
+    await page.waitForFunction(() => document.querySelector("#detail").scrollTop > 0);
+    await page.keyboard.press("Tab");
+    assert.deepEqual([await focused(page), await page.evaluate(() => scrollY)], ["close", 0]);
+    await page.close();
   });
 
   await check("the focus is never beneath the details", 390, async page => {

@@ -35,7 +35,7 @@ struct Value {
     kind: &'static str,
     /// The value, the elements of the set, or the values in conflict.
     parts: Vec<String>,
-    /// Whether bytes or parts are left out.
+    /// Whether bytes or parts are left out at the end. A value in conflict that is cut ends with an ellipsis itself.
     cut: bool,
 }
 
@@ -49,10 +49,20 @@ impl Keys {
 impl Value {
     fn of(value: &ViewValue) -> Self {
         match value.conflict() {
-            Some(values) => Self::new("conflict", values),
+            Some(values) => Self::of_conflict(values),
             None if value.elements().next().is_some() => Self::new("set", value.elements()),
             None => Self::new("value", std::iter::once(value.as_bytes())),
         }
+    }
+
+    /// Gives each value an equal share of the room, so that a long one hides no other.
+    fn of_conflict<'a>(all: impl Iterator<Item = &'a [u8]>) -> Self {
+        let mut values: Vec<_> = all.take(PARTS_MAX + 1).collect();
+        let cut = values.len() > PARTS_MAX;
+        values.truncate(PARTS_MAX);
+        let room = VALUE_MAX / values.len().max(1);
+        let shown = |value: &&[u8]| readable(beginning(value, room)) + if value.len() > room { "…" } else { "" };
+        Self { kind: "conflict", parts: values.iter().map(shown).collect(), cut }
     }
 
     fn new<'a>(kind: &'static str, all: impl Iterator<Item = &'a [u8]>) -> Self {
@@ -62,9 +72,8 @@ impl Value {
                 return Self { kind, parts, cut: true };
             }
             if part.len() > room {
-                // End before a character, and not inside of it.
-                let end = (room.saturating_sub(3)..=room).rfind(|at| part[*at] & 0xc0 != 0x80).unwrap_or(room);
-                parts.extend((end > 0).then(|| readable(&part[..end])));
+                let shown = beginning(part, room);
+                parts.extend((!shown.is_empty()).then(|| readable(shown)));
                 return Self { kind, parts, cut: true };
             }
             parts.push(readable(part));
@@ -72,6 +81,14 @@ impl Value {
         }
         Self { kind, parts, cut: false }
     }
+}
+
+/// Returns at most `room` bytes of a value. They end before a character, and not inside of it.
+fn beginning(value: &[u8], room: usize) -> &[u8] {
+    if value.len() <= room {
+        return value;
+    }
+    &value[..(room.saturating_sub(3)..=room).rfind(|at| value[*at] & 0xc0 != 0x80).unwrap_or(room)]
 }
 
 /// Returns a value as text. Unlike a key, it is never read back, so its backslashes stay single.

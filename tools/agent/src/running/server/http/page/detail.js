@@ -34,8 +34,11 @@ function attributes() {
 }
 
 function showDetail() {
+  const wasHidden = $("#detail").hidden;
   $("#detail").hidden = chosen === null || !status;
   if ($("#detail").hidden) return;
+  // A page that is loaded with a member in its address opens the details only when the first status arrives.
+  if (wasHidden) $("#detail-title").focus({ preventScroll: true });
   const member = status.members.find(m => m.name === chosen), own = chosen === status.agent.name, events = detail?.history ?? [];
   putWhole($("#detail-title"), chosen.length > NAME_BYTES ? `${chosen.slice(0, NAME_BYTES)}\u2026` : chosen);
   $("#gone").hidden = !!member;

@@ -56,16 +56,24 @@ function matrix({ members: tested, links }) {
   const key = JSON.stringify(tested.map(m => [m.name, m.zone]));
   if (key !== drawn) drawMatrix(tested);
   drawn = key;
+  const isSilent = tested.map(isSilentByNow);
   $("#matrix").querySelectorAll("tbody i").forEach((mark, at) => {
-    const receiver = Math.floor(at / tested.length), sender = at % tested.length, link = links[receiver][sender];
+    const receiver = Math.floor(at / tested.length), sender = at % tested.length, found = links[receiver][sender];
+    const link = found === "hears" && (isSilent[receiver] || isSilent[sender]) ? "unknown" : found;
     attribute(mark, "class", `link ${link}`);
     attribute(mark, "role", "img");
     attribute(mark, "title", isolated(linkText[link](tested[receiver].name, tested[sender].name)));
   });
 }
 
+// Whether a member has taken part in the test, and is suspected or down by now.
+const isSilentByNow = ({ name, part }) =>
+  ["reported", "no_agent"].includes(part) && status.members.some(m => m.name === name && ["suspect", "dead", "unreachable"].includes(m.state));
+
 // Returns the sentence for a picture without a fault. It does not claim more than was tested.
-function withoutFault({ links }) {
+function withoutFault({ members: tested, links }) {
+  const silent = tested.filter(isSilentByNow).map(m => m.name);
+  if (silent.length) return `${silent.length > 1 ? plural(silent.length, "member") : silent[0]} stopped answering after the last test of the links`;
   const all = links.flat().filter(link => link !== "same"), working = all.filter(link => link === "hears").length;
   if (working && working === all.length) return `All ${count(working)} links in the picture work`;
   return working ? `No fault found: ${count(working)} links work, ${count(all.length - working)} are unknown` : "No link could be tested";
