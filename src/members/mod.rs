@@ -25,7 +25,7 @@ pub(crate) mod names;
 mod paths;
 pub(crate) mod probes;
 mod repair;
-mod sealing;
+pub(crate) mod sealing;
 pub(crate) mod suspicion;
 pub(crate) mod sweeps;
 pub(crate) mod table;

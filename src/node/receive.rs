@@ -13,6 +13,7 @@ use core::net::SocketAddr;
 use super::Node;
 use super::extensions::check_one;
 use crate::context::Sender;
+use crate::members::sealing::older_versions;
 use crate::members::updates::apply::UpdateSource;
 use crate::seal::{Dropped, SealDrop};
 use crate::state::messages::state_piece::StatePiece;
@@ -102,7 +103,7 @@ impl Node {
             }
             return Err(DropReason::FromSelf.into());
         }
-        self.members.refuse_unsalted(&mut self.cx, from, datagram)?;
+        older_versions::refuse(&mut self.cx, &mut self.members.join.targets, from, datagram)?;
         if let Some(reason) = self.members.refuses_seal(datagram) {
             self.members.on_unopened(&mut self.cx, from, datagram);
             return Err(reason.into());

@@ -5,6 +5,7 @@
 
 mod challenges;
 mod key_choice;
+pub(crate) mod older_versions;
 pub(crate) mod unopened;
 
 use core::net::SocketAddr;
@@ -20,8 +21,7 @@ use crate::members::zones::Topology;
 use crate::seal::{Dropped, Key, KeyId, Salt, SealDrop, Sealing, Windows};
 use crate::types::{BootId, DropReason, Instant, NodeId, Phase};
 use crate::wire::{
-    Binding, CheckExtension, Cookie, Datagram, MAX_MAX_DATAGRAM, OVERHEAD_INTRO, OVERHEAD_SEALED, RawHello, RawWhois,
-    SECTION_HEADER, Section, Sections,
+    Binding, CheckExtension, Cookie, Datagram, MAX_MAX_DATAGRAM, OVERHEAD_INTRO, OVERHEAD_SEALED, Section, Sections,
 };
 use challenges::{Checked, Purpose, ReplayGuard};
 use key_choice::{KeyAnswer, KeyChoice, Peer, Trial};
@@ -33,7 +33,8 @@ pub(crate) struct Sealer {
     pub settings: Sealing,
     choice: KeyChoice,
     guard: ReplayGuard,
-    salt: Salt,
+    /// The random bits that the driver has last drawn for the nonces.
+    pub salt: Salt,
     /// The buffer for decrypted sections. The node borrows it while a datagram is handled.
     room: Box<[u8]>,
 }
@@ -57,6 +58,12 @@ impl Sealer {
         let members = params.limits.members as usize;
         let bytes = size_of::<Self>() + Windows::memory_bytes(members) + MAX_MAX_DATAGRAM;
         if params.sealing.is_some() { bytes } else { 0 }
+    }
+
+    /// Returns the salt of a datagram that is written now. It includes the time, so that copies of a program that sets
+    /// no salt differ at least by the jitter of their clocks.
+    pub(crate) const fn salt_at(&self, now: Instant) -> Salt {
+        Salt(self.salt.0 ^ now.as_nanos())
     }
 
     /// Exchanges the buffer for decrypted sections.
@@ -394,44 +401,6 @@ impl Members {
     /// Returns the key with which a message is sealed, or `None` if it is sent unsealed.
     pub(crate) fn key_for(&self, message: Message) -> Option<&Key> {
         self.sealer.as_ref()?.key_for(message)
-    }
-
-    /// Replaces the salt of the next datagrams.
-    pub(crate) fn set_salt(&mut self, salt: Salt) {
-        if let Some(sealer) = &mut self.sealer {
-            sealer.salt = salt;
-        }
-    }
-
-    /// Returns the salt of a datagram that is written now. It includes the time, so that copies of a program that sets
-    /// no salt differ at least by the jitter of their clocks.
-    pub(crate) fn salt(&self, now: Instant) -> Salt {
-        let drawn = self.sealer.as_ref().map_or(0, |sealer| sealer.salt.0);
-        Salt(drawn ^ now.since(Instant::ZERO).as_nanos())
-    }
-
-    /// Refuses a hello or a whois that has no salt, as up to version 5 of the protocol. The version in it cannot be
-    /// decrypted, but both have a fixed length. Every contact with an older node leads to one of them.
-    pub(crate) fn refuse_unsalted(
-        &mut self,
-        cx: &mut Context,
-        from: SocketAddr,
-        datagram: &Datagram<'_>,
-    ) -> Result<(), DropReason> {
-        if datagram.header.receiver.is_some() || datagram.sealed_by().is_none() {
-            return Ok(());
-        }
-        let is_hello = datagram.header.is_first_contact();
-        let section = SECTION_HEADER + if is_hello { size_of::<RawHello>() } else { size_of::<RawWhois>() };
-        if datagram.body().len() + Salt::LEN != section {
-            return Ok(());
-        }
-        // A joining node founds no second cluster beside a seed that answers.
-        if cx.phase() == Phase::Joining && !is_hello {
-            self.join.targets.note_unopened(cx, from);
-        }
-        cx.report_other_protocol(from, 0);
-        Err(DropReason::UnknownVersion)
     }
 
     /// Returns the id of the key with which this node seals.

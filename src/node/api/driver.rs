@@ -14,7 +14,9 @@ impl Node {
     /// A virtual machine that is restored from a snapshot repeats its boot id and packet counters. Without a new salt it
     /// may repeat a nonce, which lets an attacker read and forge datagrams.
     pub fn set_salt(&mut self, salt: Salt) {
-        self.members.set_salt(salt);
+        if let Some(sealer) = &mut self.members.sealer {
+            sealer.salt = salt;
+        }
     }
 
     /// Whether [`Node::poll_transmit`] may seal a datagram. Otherwise a driver can save the system call for a salt.

@@ -39,7 +39,12 @@ impl Node {
     /// Gives a member the addresses to which its seeds have been resolved again. Unlike [`Node::join`], this is no request
     /// to unite with another cluster. `have_moved` says that their names have led to members before, and now lead to none.
     #[cfg(feature = "net")]
-    pub(crate) fn renew_seeds(&mut self, now: Instant, seeds: &[SocketAddr], have_moved: bool) -> Result<(), crate::types::Refusal> {
+    pub(crate) fn renew_seeds(
+        &mut self,
+        now: Instant,
+        seeds: &[SocketAddr],
+        have_moved: bool,
+    ) -> Result<(), crate::types::Refusal> {
         self.set_now(now);
         let added = self.members.join.add_seeds(&mut self.cx, &self.members.table, seeds);
         if have_moved {

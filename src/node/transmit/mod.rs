@@ -73,8 +73,8 @@ impl Node {
         self.cx.me.get_mut(&self.access).counter = counter;
         let counter_high = (counter >> 32) as u32;
         let binding = Binding { cluster: self.cx.me.cluster, sender: self.cx.me.boot, receiver: boot, counter_high };
-        let len = match self.members.key_for(message) {
-            Some(key) => writer.seal(&binding, key, self.members.salt(self.cx.now())),
+        let len = match self.members.key_for(message).zip(self.members.sealer.as_deref()) {
+            Some((key, sealer)) => writer.seal(&binding, key, sealer.salt_at(self.cx.now())),
             None => writer.finish(&binding),
         };
         self.note_sent(message, slot, len, room);
