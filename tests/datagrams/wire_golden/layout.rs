@@ -267,7 +267,7 @@ fn section(cut: &mut Cut<'_>) {
         "surveyed" => {
             cut.hex(4, "nonce");
             cut.number(6, "complete up to");
-            cut.named("readiness", &["starting", "founding", "behind", "flags: bit 0 ready, bit 1 founder"]);
+            cut.named("readiness", &["starting", "founding", "behind", "ready"]);
             cut.reserved(1);
             cut.hex(8, "membership fingerprint");
             cut.hex(8, "rumor root");
@@ -425,7 +425,7 @@ fn cookie(cut: &mut Cut<'_>) {
     cut.addr("observed address");
     cut.named("status", &["joining", "joined", "full", "taken"]);
     cut.named("held state", &STATES);
-    cut.number(1, "ready");
+    cut.number(1, "flags");
     cut.number(1, "imported");
 }
 
