@@ -34,7 +34,7 @@ pub struct Options {
     /// one core busy. Other threads that wait for this core may run in between.
     #[cfg_attr(feature = "serde", serde(with = "crate::types::human_duration"))]
     pub spin: Duration,
-    /// The highest number of datagrams that one system call receives or sends. Default: 32. With a larger batch the
+    /// The highest number of datagrams that one system call receives or sends. Default: 64. With a larger batch the
     /// event loop needs fewer system calls under load. Each datagram of the batch takes `max_datagram` plus 65,536
     /// bytes of address space, and physical memory only as far as it is used.
     pub batch: usize,
@@ -74,7 +74,7 @@ impl Default for Options {
             recv_buffer: 4 << 20,
             send_buffer: 1 << 20,
             spin: Duration::ZERO,
-            batch: 32,
+            batch: 64,
             mmsg: true,
             events: 1_024,
             commands: 16,

@@ -14,6 +14,8 @@ const WINDOW_MIN: u32 = 4 * DATAGRAM;
 const WINDOW_MAX: u32 = 8 << 20;
 /// The most datagrams that a link sends in one turn. Together with a poll, one system call takes them as one message.
 pub(crate) const TRAIN_MAX: u32 = 48;
+/// A poll and its report cost both ends as much as a third of a train.
+const UNPOLLED_MAX: u32 = 4 * TRAIN_MAX * DATAGRAM;
 /// The least number of polls in a window.
 const POLLS_PER_WINDOW: u32 = 4;
 /// Each ack lets the link send as much as it confirms. So a link polls for what it carries in this time, to keep its bursts short.
@@ -148,7 +150,7 @@ impl Congestion {
     pub fn needs_poll(&self) -> bool {
         let unpolled = self.sent_bytes.wrapping_sub(self.polled_bytes);
         let part = self.round_trip().map_or(0, |it| it.as_nanos() / BURST.as_nanos()).max(POLLS_PER_WINDOW.into());
-        u64::from(unpolled) >= (u64::from(self.window) / part).clamp(DATAGRAM.into(), (TRAIN_MAX * DATAGRAM).into())
+        u64::from(unpolled) >= (u64::from(self.window) / part).clamp(DATAGRAM.into(), UNPOLLED_MAX.into())
     }
 
     /// Notes a poll, and returns its stamp.

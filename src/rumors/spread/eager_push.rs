@@ -236,7 +236,10 @@ impl Rumors {
         self.flow.links.train += 1;
         let link = self.flow.links.get(id);
         let ends_train = self.flow.links.train == TRAIN_MAX;
-        if link.congestion.needs_poll() || ends_train && link.wants_poll {
+        // A poll in the middle of a train would make two system calls of it.
+        let may_poll =
+            ends_train || !link.has_backlog() || !link.congestion.is_open() || !link.congestion.is_fast(cx.now());
+        if may_poll && link.congestion.needs_poll() || ends_train && link.wants_poll {
             self.flow.queue_poll(cx, members, id);
         }
         if ends_train {
