@@ -86,8 +86,8 @@ pub struct Inputs {
     #[arg(long, value_name = "FILE", env = "BRUIT_CONFIG")]
     pub config: Option<PathBuf>,
     /// The settings of the agent, which the other flags change.
-    #[arg(skip = Settings::of(Profile::Lan))]
-    pub agent: Settings,
+    #[arg(skip = Box::new(Settings::of(Profile::Lan)))]
+    pub agent: Box<Settings>,
     /// The time between two probes of a node, at least --interval [default: the profile's, 1s lan, 5s wan, 500ms local;
     /// or as a demand requires]
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -110,7 +110,7 @@ impl Inputs {
             flags.push(("profile", Box::new(move |settings| settings.profile = profile)));
         }
         let agent = config::resolve(&flags, &config::environment(), self.config.as_deref())?.settings;
-        Ok(Self { agent, ..self.clone() })
+        Ok(Self { agent: Box::new(agent), ..self.clone() })
     }
 
     /// Returns the model for the spread of updates.
