@@ -118,7 +118,7 @@ fn main() -> Result<(), Box<dyn core::error::Error>> {
 
     let (requests, _waker) = requests_to_leave(&poll)?;
     let (mut print_at, mut more) = (Clock::now(), false);
-    // Go on until the node has left, so that the others do not take its end for a crash.
+    // Go on until the node has left. It hands its keys and rumors over, and then tells the others.
     while app.node.phase() != Phase::Left {
         let until_print = print_at.saturating_duration_since(Clock::now());
         let until_tick = app.node.poll_timeout().map_or(Duration::MAX, |at| at.since(app.now()).into());

@@ -12,5 +12,5 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let view = node.view();
     println!("{} members are up", view.members().len());
     println!("the color is {}", view.get("color").ok_or("nobody has set a color")?);
-    Ok(()) // The node leaves the cluster when it is dropped.
+    Ok(node.shutdown(Duration::from_secs(5)).into_result()?) // fails unless a member has the visit
 }

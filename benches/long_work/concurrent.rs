@@ -7,7 +7,7 @@ use bruit::{Class, Config, Limits, MergeRule, Node, Phase, SharedOp, SharedValue
 use super::{Meter, Network, cluster, steadily};
 
 fn value<'a>(network: &'a Network<'_>, key: &'a str) -> Option<SharedValue<'a>> {
-    network.node(1).shared(key.as_bytes()).map(|(_, value)| value)
+    network.node(1).merged(key.as_bytes()).map(|(_, value)| value)
 }
 
 /// One key has a concurrent value for every sixteenth key that the store may have.
@@ -127,7 +127,7 @@ pub fn chain(meter: &mut dyn Meter, count: u32) -> Network<'_> {
     let newest = (count - 1).to_le_bytes();
     let has_ended = (0..600_000).any(|_| {
         network.run(1);
-        match network.node(0).shared(b"leader") {
+        match network.node(0).merged(b"leader") {
             None | Some((_, SharedValue::Absent)) => {
                 network.node(0).shared_contributions(b"leader").all(|it| it.absent)
             }

@@ -105,7 +105,7 @@ fn folds(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
     network.agree();
     let (newcomer, last) = (network.node(2), format!("hits/{}", keys / 2 - 1));
     assert!(network.node(0).folding().checkpoints >= 2 && newcomer.folding().checkpoints >= 1);
-    assert!(matches!(newcomer.shared(last.as_bytes()), Some((_, SharedValue::Number(WRITERS)))));
+    assert!(matches!(newcomer.merged(last.as_bytes()), Some((_, SharedValue::Number(WRITERS)))));
     assert_eq!(network.refused, 0, "a fold refuses no write");
     network
 }
@@ -208,10 +208,10 @@ fn sets(meter: &mut dyn Meter, keys: u32) -> Network<'_> {
     network.share(1, "mixed", SharedOp::Set(b"plain"));
     steadily(&mut network, count, |network, nth| network.share(0, "mixed", SharedOp::Insert(element(nth).as_bytes())));
     network.agree();
-    assert!(matches!(network.node(2).shared(b"mixed"), Some((_, SharedValue::Conflict))));
+    assert!(matches!(network.node(2).merged(b"mixed"), Some((_, SharedValue::Conflict))));
     network.share(2, "mixed", SharedOp::Set(b"settled"));
     network.agree();
-    assert!(matches!(network.node(0).shared(b"mixed"), Some((_, SharedValue::Bytes(b"settled")))));
+    assert!(matches!(network.node(0).merged(b"mixed"), Some((_, SharedValue::Bytes(b"settled")))));
     network.phase = "the first is unset, and again before its entries are dropped";
     network.share(0, "blocked", SharedOp::Unset);
     network.run(100);

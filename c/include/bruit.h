@@ -75,6 +75,10 @@ typedef enum {
   BRUIT_SYSTEM = 10,
   // There is a bug in bruit. Only the free functions may still be called with this node.
   BRUIT_BUG = 11,
+  // The value does not fit into the buffer.
+  BRUIT_TOO_SMALL = 12,
+  // The node has left, but no member has confirmed its keys and messages, so they may be lost.
+  BRUIT_UNCONFIRMED = 13,
 } bruit_status;
 
 // The kinds of events. The data of an event is a sentence for logs, unless its kind says otherwise. Later versions may
@@ -458,13 +462,15 @@ bruit_status bruit_publish(const bruit_node *node, const char *topic, int urgenc
 // Subscribes to the messages on a topic, or on all topics if it is null. They arrive as BRUIT_RUMOR.
 bruit_status bruit_subscribe(const bruit_node *node, const char *topic);
 
-// Leaves the cluster, waits until enough members know, and ends the node. If that takes longer than the timeout, the
+// Hands the keys and messages of the node over, and returns BRUIT_UNCONFIRMED if no member confirms them. Then leaves the
+// cluster, waits until enough members know, and ends the node. If that takes longer than the timeout, the
 // node ends anyway, and the result is BRUIT_TIMEOUT. The node must still be freed. With a data folder, the last
 // snapshot can take 10 s more.
 bruit_status bruit_leave(const bruit_node *node, int timeout_ms);
 
 // Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 1 s. With a data
-// folder, it then waits up to 12 s for the last snapshot. Null is ignored.
+// folder, it then waits up to 12 s for the last snapshot. A failed handover is reported on the standard error. Null is
+// ignored.
 void bruit_free(bruit_node *node);
 
 // Stores the ids of the members that own a key, the first owner first, and their number: `room`, or fewer if there are
@@ -573,7 +579,7 @@ bruit_status bruit_core_subscribe(bruit_core *core, uint64_t now, const char *to
 size_t bruit_core_members(bruit_core *core, bruit_member *members, size_t room);
 
 // Begins to leave the cluster. Go on with the loop until BRUIT_LEAVE_DONE, so that the others do not take the end of
-// the node for a crash.
+// the node for a crash. It first hands its keys and messages over, and reports a BRUIT_NOTICE if that fails.
 bruit_status bruit_core_leave(bruit_core *core, uint64_t now);
 
 // Frees a node. Null is ignored.
@@ -589,7 +595,8 @@ bruit_status bruit_unset(const bruit_node *node, const char *key);
 bruit_status bruit_write(const bruit_node *node, const char *key, int op, int rule, const void *data, size_t len);
 
 // Stores the value of a shared key with a zero byte at the end, and its length without that byte. If the length is not
-// below `size`, the value was cut off: call again with a larger buffer. Data and length may be null. A counter is stored
+// below `size`, the value was cut off: call again with a larger buffer. If `len` is null, that returns BRUIT_TOO_SMALL and
+// an empty text. Data may be null. With BRUIT_CONFLICT, the value that was written last is stored. A counter is stored
 // as decimal text. A set is stored as its elements, each after one byte with its length:
 // `if (len < size) for (unsigned char *at = data; at < data + len; at += 1 + *at) use(at + 1, *at);`
 bruit_status bruit_get(const bruit_node *node, const char *key, void *data, size_t size, size_t *len);

@@ -98,11 +98,21 @@ fn null(what: &str) -> bruit_status {
     fail(BRUIT_INVALID, format_args!("{what} is missing: the pointer is null"))
 }
 
-/// Ends the text in a buffer, and stores its full length at `len`, unless this is null.
+/// Ends the text in a buffer, and stores its full length at `len`. If that is null, the caller could take a part of the text for
+/// the whole, so a text that does not fit is an error.
 pub(crate) unsafe fn finish(mut room: Room, len: *mut usize) -> Result<(), bruit_status> {
     let full = room.end();
-    // SAFETY: the pointer is valid for writes if it is not null.
-    if len.is_null() { Ok(()) } else { unsafe { store("the length", len, full) } }
+    if !len.is_null() {
+        // SAFETY: the pointer is valid for writes if it is not null.
+        return unsafe { store("the length", len, full) };
+    }
+    if room.size == 0 || full < room.size {
+        return Ok(());
+    }
+    room.len = 0;
+    room.end();
+    let (needed, size) = (full + 1, room.size);
+    Err(fail(bruit_status::BRUIT_TOO_SMALL, format_args!("the value needs a buffer of {needed} bytes, not {size}")))
 }
 
 /// A buffer of the caller, to which bytes are appended. Bytes that do not fit are cut off. [`Room::end`] adds a zero

@@ -38,6 +38,10 @@ pub enum bruit_status {
     BRUIT_SYSTEM = 10,
     /// There is a bug in bruit. Only the free functions may still be called with this node.
     BRUIT_BUG = 11,
+    /// The value does not fit into the buffer.
+    BRUIT_TOO_SMALL = 12,
+    /// The node has left, but no member has confirmed its keys and messages, so they may be lost.
+    BRUIT_UNCONFIRMED = 13,
 }
 
 use bruit_status::{BRUIT_BUG, BRUIT_BUSY, BRUIT_ENDED, BRUIT_INVALID, BRUIT_NO_ANSWER, BRUIT_OK, BRUIT_REFUSED};

@@ -258,7 +258,8 @@ pub unsafe extern "C" fn bruit_subscribe(node: *const bruit_node, topic: *const 
     })
 }
 
-/// Leaves the cluster, waits until enough members know, and ends the node. If that takes longer than the timeout, the
+/// Hands the keys and messages of the node over, and returns BRUIT_UNCONFIRMED if no member confirms them. Then leaves the
+/// cluster, waits until enough members know, and ends the node. If that takes longer than the timeout, the
 /// node ends anyway, and the result is BRUIT_TIMEOUT. The node must still be freed. With a data folder, the last
 /// snapshot can take 10 s more.
 #[unsafe(no_mangle)]
@@ -268,6 +269,9 @@ pub unsafe extern "C" fn bruit_leave(node: *const bruit_node, timeout_ms: c_int)
         let node = unsafe { value("the node", node) }?;
         match node.handle.shutdown(duration(timeout_ms)) {
             Shutdown::Left { .. } => Ok(()),
+            end @ Shutdown::Unconfirmed { .. } => {
+                Err(fail(bruit_status::BRUIT_UNCONFIRMED, format_args!("the node has {end}")))
+            }
             Shutdown::Hangs => Err(not_done(CommandError::NoAnswer)),
             _ => Err(fail(BRUIT_TIMEOUT, "the node has ended, but the others may take that for a crash")),
         }
@@ -275,7 +279,8 @@ pub unsafe extern "C" fn bruit_leave(node: *const bruit_node, timeout_ms: c_int)
 }
 
 /// Ends a node and frees it. If it has not left yet, it says farewell first, which takes at most 1 s. With a data
-/// folder, it then waits up to 12 s for the last snapshot. Null is ignored.
+/// folder, it then waits up to 12 s for the last snapshot. A failed handover is reported on the standard error. Null is
+/// ignored.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_free(node: *mut bruit_node) {
     status(|| {

@@ -311,7 +311,7 @@ pub unsafe extern "C" fn bruit_core_members(core: *mut bruit_core, members: *mut
 }
 
 /// Begins to leave the cluster. Go on with the loop until BRUIT_LEAVE_DONE, so that the others do not take the end of
-/// the node for a crash.
+/// the node for a crash. It first hands its keys and messages over, and reports a BRUIT_NOTICE if that fails.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn bruit_core_leave(core: *mut bruit_core, now: u64) -> bruit_status {
     // SAFETY: the caller passes null or a core.

@@ -165,7 +165,8 @@ pub unsafe extern "C" fn bruit_write(
 }
 
 /// Stores the value of a shared key with a zero byte at the end, and its length without that byte. If the length is not
-/// below `size`, the value was cut off: call again with a larger buffer. Data and length may be null. A counter is stored
+/// below `size`, the value was cut off: call again with a larger buffer. If `len` is null, that returns BRUIT_TOO_SMALL and
+/// an empty text. Data may be null. With BRUIT_CONFLICT, the value that was written last is stored. A counter is stored
 /// as decimal text. A set is stored as its elements, each after one byte with its length:
 /// `if (len < size) for (unsigned char *at = data; at < data + len; at += 1 + *at) use(at + 1, *at);`
 #[unsafe(no_mangle)]
@@ -179,19 +180,30 @@ pub unsafe extern "C" fn bruit_get(
     status(|| {
         // SAFETY: the caller passes null or a node, a string, and null or a buffer of this size.
         let (node, key, mut room) = unsafe { (value("the node", node)?, text("the key", key)?, Room::new(data, size)) };
-        match node.handle.read_plain(key.as_bytes(), |value| put_value(key, value, &mut room)).map_err(not_done)? {
+        let put = |value: SharedValue<'_>, is_conflict| put_value(key, value, &mut room).map(|()| is_conflict);
+        let is_conflict = match node.handle.read_plain(key.as_bytes(), put).map_err(not_done)? {
             Some(result) => result?,
-            None => match node.handle.shared(key.as_bytes()).map_err(not_done)?.map_or(Merged::Absent, |it| it.value) {
-                Merged::Absent => put_value(key, SharedValue::Absent, &mut room)?,
-                Merged::Bytes(bytes) => put_value(key, SharedValue::Bytes(&bytes), &mut room)?,
-                Merged::Number(number) => put_value(key, SharedValue::Number(number), &mut room)?,
-                Merged::Set(elements) => elements.iter().for_each(|element| put_element(element, &mut room)),
-                Merged::Conflict => put_value(key, SharedValue::Conflict, &mut room)?,
-            },
-        }
+            None => put_large(node, key, &mut room)?,
+        };
         // SAFETY: the pointer is null or valid for writes.
-        unsafe { finish(room, len) }
+        unsafe { finish(room, len) }?;
+        if is_conflict { Err(in_conflict(key)) } else { Ok(()) }
     })
+}
+
+/// Stores a set, or a key with many writers. Returns whether it is in conflict.
+fn put_large(node: &bruit_node, key: &str, room: &mut Room) -> Result<bool, bruit_status> {
+    match node.handle.shared(key.as_bytes()).map_err(not_done)?.map_or(Merged::Absent, |it| it.value) {
+        Merged::Absent => return Err(absent(key)),
+        Merged::Bytes(bytes) => room.put(&bytes),
+        Merged::Number(number) => put_value(key, SharedValue::Number(number), room)?,
+        Merged::Set(elements) => elements.iter().for_each(|element| put_element(element, room)),
+        Merged::Conflict => {
+            room.put(node.handle.get(key).ok_or_else(|| absent(key))?.as_bytes());
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Watches all keys that begin with a prefix, or all keys if it is null. Their changes arrive as BRUIT_KEY_CHANGED and
@@ -238,18 +250,23 @@ pub unsafe extern "C" fn bruit_core_get(
     // valid for writes.
     status(|| unsafe {
         let (key, mut room) = (text("the key", key)?, Room::new(data, size));
-        with(core, 0, |node, _, _| put_from_core(node, key, &mut room))?;
-        finish(room, len)
+        let is_conflict = with(core, 0, |node, _, _| put_from_core(node, key, &mut room))?;
+        finish(room, len)?;
+        if is_conflict { Err(in_conflict(key)) } else { Ok(()) }
     })
 }
 
-fn put_from_core(node: &Node, key: &str, room: &mut Room) -> Result<(), bruit_status> {
+/// Stores the value of a key. Returns whether it is in conflict.
+fn put_from_core(node: &Node, key: &str, room: &mut Room) -> Result<bool, bruit_status> {
     node.check_ready().map_err(refused)?;
-    match node.shared(key.as_bytes()).map_or(SharedValue::Absent, |(_, value)| value) {
+    let merged = node.merged(key.as_bytes());
+    let is_conflict = matches!(merged, Some((_, SharedValue::Conflict)));
+    let shown = if is_conflict { node.shared(key.as_bytes()) } else { merged };
+    match shown.map_or(SharedValue::Absent, |(_, value)| value) {
         SharedValue::Set => for_each_distinct(|| node.shared_elements(key.as_bytes()), |it| put_element(it, room)),
         value => put_value(key, value, room)?,
     }
-    Ok(())
+    Ok(is_conflict)
 }
 
 /// Like bruit_watch.

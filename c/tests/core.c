@@ -120,6 +120,9 @@ static void merge_writes(void) {
     CHECK(changed[0] > 0 && changed[1] == 0);
     CHECK(bruit_core_get(cores[2], "peak", data, sizeof data, NULL) == BRUIT_OK && strcmp(data, "7") == 0);
     FAILS(bruit_core_get(cores[2], "name", data, sizeof data, NULL), BRUIT_CONFLICT, "several values");
+    CHECK(strcmp(data, "y") == 0);
+    FAILS(bruit_core_get(cores[2], "peak", data, 1, NULL), BRUIT_TOO_SMALL, "2 bytes, not 1");
+    FAILS(write(0, "bruit.color", BRUIT_OP_SET, BRUIT_RULE_KEEP, "red"), BRUIT_INVALID, "reserved");
     CHECK(bruit_core_get(cores[2], "tried", data, sizeof data, &len) == BRUIT_OK && len == 6);
     CHECK(memcmp(data, "\3all\1b", 6) == 0 || memcmp(data, "\1b\3all", 6) == 0);
 

@@ -121,6 +121,10 @@ static void change_tags(const bruit_node *a, const bruit_node *b) {
     CHECK(bruit_get(a, "hits", data, sizeof data, NULL) == BRUIT_OK && strcmp(data, "3") == 0);
     CHECK(bruit_write(a, "tried", BRUIT_OP_INSERT, BRUIT_RULE_SET, "all", 3) == BRUIT_OK);
     CHECK(bruit_get(a, "tried", data, sizeof data, &len) == BRUIT_OK && len == 4 && memcmp(data, "\3all", 4) == 0);
+    CHECK(bruit_set(a, "limit", "250000", 6) == BRUIT_OK);
+    FAILS(bruit_get(a, "limit", data, 4, NULL), BRUIT_TOO_SMALL, "7 bytes, not 4");
+    CHECK(data[0] == 0 && bruit_get(a, "limit", NULL, 0, NULL) == BRUIT_OK);
+    CHECK(bruit_get(a, "limit", data, 4, &len) == BRUIT_OK && len == 6);
     FAILS(bruit_released(a, "b"), BRUIT_TIMEOUT, "may still hold");
     CHECK(bruit_fence(a) == 0 && bruit_set_voters(a, 3, NULL) == BRUIT_INVALID);
 }

@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal
 
 from . import _convert
-from ._client import encode, if_key_exists, value_of
+from ._client import Refused, encode, if_key_exists, value_of
 from ._links import GRACE, Link, Links
-from ._process import Process, leave_at_sigterm
+from ._process import UNCONFIRMED, Process, leave_at_sigterm
 from ._results import Answer, Change, Event, Lost, Member, Owner, Question, Rumor, View
 from ._stream import Stream
 
@@ -407,12 +407,18 @@ class Node:
         return self._links.request_alone(cmd, fields)
 
     def close(self) -> None:
-        """Ends all streams and bound attributes. A private agent leaves the cluster, unless this is a forked child."""
+        """Ends all streams and bound attributes. A private agent leaves the cluster, unless this is a forked child.
+
+        Raises `Refused` with the code 4 if no member has confirmed the keys and rumors of that agent.
+        """
         try:
             self._links.close()
         finally:
-            if self._process is not None:
-                self._process.stop()
+            is_kept = self._process is None or self._process.stop()
+        if not is_kept:
+            error = "the node has ended, but its last writes and rumors may have reached nobody"
+            advice = "if it has a data_dir, start it on that folder when it can reach the others"
+            raise Refused({"error": error, "advice": advice, "code": UNCONFIRMED})
 
     def __enter__(self) -> Node:
         if self._process is not None:

@@ -26,6 +26,8 @@ if os.name == "posix":
 _TEMPORARY_MAX = 70
 # Linux gives the namespace of the host's processes this number.
 _HOST_NAMESPACE = 0xEFFFFFFC
+# The exit code of a private agent whose keys and rumors no member has confirmed.
+UNCONFIRMED = 4
 
 
 class StartError(Exception):
@@ -118,26 +120,32 @@ class Process:
     def _failure(self, cause: str) -> StartError:
         return StartError("\n".join([cause, *self.log.last_lines]))
 
-    def stop(self) -> None:
-        """Lets the agent leave, and waits for its end. Does nothing in a forked child."""
+    def stop(self) -> bool:
+        """Lets the agent leave, and waits for its end. Does nothing in a forked child.
+
+        Returns `False` if this call has ended the agent, and no member has confirmed its keys and rumors.
+        """
         if self._pid != os.getpid():
-            return self.disown()
+            self.disown()
+            return True
         with self._stopping:
             if self not in _running:
-                return
+                return True
             fcntl.lockf(self._lifeline, fcntl.LOCK_UN)
             try:
-                self._agent.wait(60)
+                is_kept = self._agent.wait(60) != UNCONFIRMED
             except subprocess.TimeoutExpired:
                 self._agent.kill()
                 self._agent.wait()
+                is_kept = False
             # A signal handler may have stopped it meanwhile.
             if self not in _running:
-                return
+                return is_kept
             _running.remove(self)
             os.close(self._lifeline)
             shutil.rmtree(self._folder, ignore_errors=True)
         self.log.close()
+        return is_kept
 
     def stop_in_handler(self) -> None:
         """Like `stop`, but with system calls alone, since the interrupted code may hold any lock."""

@@ -214,3 +214,16 @@ def test_no_descriptor_is_left() -> None:
         node.set_attributes({"k": "v"}, bound=True)
     assert len(os.listdir("/dev/fd")) == before
     assert [list(stream) for stream in kept] == [[], [], []]
+
+
+def test_close_reports_writes_that_nobody_has_confirmed(a: bruit.Node) -> None:
+    pid = a.request("info")["pid"]
+    node = bruit.start("b", bind=address(), seeds=[a.addr])
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        with pytest.raises(bruit.Refused, match="may have reached nobody") as refusal, node:
+            node.add("done")
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    assert refusal.value.code == 4
+    node.close()

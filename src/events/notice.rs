@@ -231,6 +231,9 @@ pub enum Notice {
     /// A key in memory no longer matches its hash. The node has stopped as if it had crashed, and keeps its last good
     /// snapshot. This notice is not repeated.
     MemoryDamaged,
+    /// This node [leaves](crate::Node::leave), although no member has confirmed that it holds its keys and rumors. They may be
+    /// lost. A node with a `Handle` reports that as the result of `shutdown` instead.
+    HandoverFailed,
     /// A write to a shared key has no effect, or an unset has not removed all that it should, because the cluster has
     /// folded its shared keys without knowing of the write. This happens only after a member
     /// was away for longer than [`down_retention`](crate::Config::down_retention), a backup of a data folder was
@@ -373,6 +376,7 @@ impl Notice {
             Self::StoreRecovered { .. } => "store_recovered",
             Self::FileDamaged { .. } => "file_damaged",
             Self::MemoryDamaged => "memory_damaged",
+            Self::HandoverFailed => "handover_failed",
             Self::Stranded(_) => "stranded",
             Self::StrandingEnded => "stranding_ended",
             Self::LongRounds { .. } => "long_rounds",

@@ -16,7 +16,6 @@ pub use crate::members::updates::spread::Spread;
 pub use crate::net::view::follower::Follower;
 pub use crate::net::view::is_reserved;
 pub use crate::node::Removal;
-pub use crate::state::encoding::greater;
 pub use crate::state::jobs::STEP;
 pub use crate::types::LOOPS_MAX;
 
@@ -100,6 +99,7 @@ pub trait NodeHooks {
     fn counter_high(&self) -> u32;
     fn durable_writes(&self, owner: NodeId, key: &[u8]) -> Vec<(Stamp, Option<BootId>)>;
     fn fold_job(&self) -> Option<&'static str>;
+    fn writer_at(&self, slot: u32) -> Option<BootId>;
     fn follow_key(&mut self, adopted: Option<KeyId>);
     fn has_queued_messages(&self) -> bool;
     fn is_amid_unset(&self) -> bool;
@@ -135,6 +135,10 @@ impl NodeHooks for Node {
 
     fn durable_writes(&self, owner: NodeId, key: &[u8]) -> Vec<(Stamp, Option<BootId>)> {
         self.durable_writes(owner, key)
+    }
+
+    fn writer_at(&self, slot: u32) -> Option<BootId> {
+        self.writer_at(slot)
     }
 
     fn fold_job(&self) -> Option<&'static str> {

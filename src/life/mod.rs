@@ -34,8 +34,21 @@ pub(crate) struct Life {
     pub stranding: Stranding,
     /// A handover can be asked for in any stage, and its result is still read when the node has left.
     pub handover: Option<Handing>,
-    /// When the store last had no room for an entry, unless the node has caught up since. It is not ready meanwhile.
+    pub ending: Ending,
+    /// When the store was last full after it had refused an entry, unless the node has caught up since. It is not ready meanwhile.
     pub refused_at: Option<Instant>,
+}
+
+/// Whether a node has begun its last handover. It then takes no more writes, since the handover would not cover them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Ending {
+    #[default]
+    No,
+    /// Its driver makes it leave afterwards.
+    #[cfg_attr(not(feature = "net"), expect(dead_code))]
+    ByDriver,
+    /// It leaves as soon as the handover has ended.
+    AfterHandover,
 }
 
 // The tag is read for every datagram, so it must not be hidden in the data of a variant.

@@ -303,8 +303,8 @@ impl Builder {
     ///
     /// The drop waits until the farewell is on its way, which usually takes microseconds and at most 1 s. A node
     /// with keys or recent rumors first [hands them over](Handle::hand_over), within half of that time. So the
-    /// process may exit right after it. To learn whether the others have heard of the departure, call
-    /// [`Handle::shutdown`].
+    /// process may exit right after it. If the handover fails, the drop prints a line on the standard error.
+    /// [`Handle::shutdown`] waits longer, and returns the result.
     pub fn leave_on_drop(mut self, leaves: bool) -> Self {
         self.leaves = leaves;
         self

@@ -65,9 +65,11 @@ pub enum Input<'a> {
     /// Join the cluster through these addresses. The first `Join` starts the node. If the first `Join` has no
     /// addresses, the node founds a new cluster. Each later `Join` adds more addresses.
     Join(&'a [SocketAddr]),
-    /// Leave the cluster: inform the other members, then stop. Call [`Node::hand_over`] first, or keys and unsent rumors
-    /// may end with this node.
+    /// Leave the cluster: hand the keys and rumors over, inform the other members, then stop. See [`Node::leave`].
     Leave,
+    /// Like [`Input::Leave`], but without a handover. Call [`Node::hand_over`] first, or keys and unsent rumors may end with
+    /// this node.
+    LeaveAtOnce,
     /// Remove a member that is dead or in an unreachable zone. To all members, it then counts as having left.
     Remove(NodeId),
     /// Publish a rumor to all members. [`Node::publish`] also returns its id.
@@ -293,6 +295,7 @@ impl Node {
             Input::Tick => {
                 self.reminders.on_tick(&mut self.cx);
                 self.on_tick();
+                self.leave_if_handed_over();
                 Ok(())
             }
             Input::Join(seeds) => {
@@ -300,12 +303,20 @@ impl Node {
                 self.on_join(seeds)
             }
             Input::Leave => self.on_leave(),
+            Input::LeaveAtOnce => self.leave_at_once(),
             Input::Remove(id) => self.on_remove_command(id),
+            Input::Publish(_) if self.leaves_after_handover() => Err(Refusal::NotRunning),
             Input::Publish(publication) => self.rumors.on_publish(&mut self.cx, &self.members, &publication),
             Input::Subscribe { topic, order } => self.change_interest(topic, |interest| interest.own = Some(order)),
             Input::Unsubscribe { topic } => self.change_interest(topic, |interest| interest.own = None),
-            Input::Write(write) => self.states.on_write(&mut self.cx, &self.members, &write),
-            Input::WriteShared(write) => write.apply(&mut self.states, &mut self.cx, &self.members, None),
+            Input::Write(write) => {
+                write.check_not_reserved()?;
+                self.states.on_write(&mut self.cx, &self.members, &write)
+            }
+            Input::WriteShared(write) => {
+                write.check_not_reserved()?;
+                write.apply(&mut self.states, &mut self.cx, &self.members, None)
+            }
             Input::ResetState => {
                 let begun = self.states.on_reset_command(&mut self.cx, &self.members);
                 self.states.work_ahead(&mut self.cx, &self.members);

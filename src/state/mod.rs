@@ -44,6 +44,8 @@ pub use checkpoints::Folding;
 pub(crate) use keys::changed::{AttributeEntry, SlotContent};
 pub use keys::read::StateView;
 #[cfg(feature = "net")]
+pub(crate) use keys::reserved::is_control;
+#[cfg(feature = "net")]
 pub(crate) use keys::watch::TappedKeys;
 pub use keys::write::Write;
 #[cfg(feature = "net")]

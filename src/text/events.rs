@@ -60,7 +60,10 @@ impl Notice {
             | Self::Released(_)
             | Self::StoreRecovered { .. }
             | Self::StrandingEnded => Severity::Info,
-            Self::UnsafeBootId { .. } | Self::WriteDropped { .. } | Self::MoreWritesDropped { .. } => Severity::Error,
+            Self::UnsafeBootId { .. }
+            | Self::WriteDropped { .. }
+            | Self::MoreWritesDropped { .. }
+            | Self::HandoverFailed => Severity::Error,
             Self::NoSeedAnswers { .. }
             | Self::OtherCluster { .. }
             | Self::OtherProtocol { .. }
@@ -385,6 +388,10 @@ impl fmt::Display for Notice {
                 f,
                 "the file {file} of the data folder is damaged, and is kept as {file}.damaged; this node has started from \
                  the other file, and gets newer keys from the members; check the disk"
+            ),
+            Self::HandoverFailed => f.write_str(
+                "this node has left, but no member has confirmed that it holds its keys and rumors, so the last ones may be \
+                 lost; if it has a data folder, start it on that folder when it can reach the others",
             ),
             Self::MemoryDamaged => f.write_str(
                 "a key has changed in memory by itself, so this node has stopped, and its data folder is as it was; check \

@@ -159,7 +159,8 @@ pub enum Refusal {
     },
     /// The write would make the shared counter overflow 64 bits.
     CounterOverflow,
-    /// The number that this node should contribute to an average is not finite, or above 1e30 in magnitude.
+    /// The value is no number, and its key is a maximum or a minimum of numbers. Or the number that this node should contribute
+    /// to an average is not finite, or above 1e30 in magnitude.
     NotANumber,
     /// This node already averages as many numbers as it has room for.
     TooManyAverages {
@@ -249,9 +250,10 @@ impl fmt::Display for Refusal {
                 rule.name()
             ),
             Self::CounterOverflow => f.write_str("the counter would overflow 64 bits; unset it to start again from 0"),
-            Self::NotANumber => {
-                f.write_str("the contributed value must be a finite number of at most 1e30 in magnitude")
-            }
+            Self::NotANumber => f.write_str(
+                "the value must be a plain number, such as 12.5: a maximum or minimum of numbers takes no text, and an \
+                 average takes only a finite number of at most 1e30 in magnitude",
+            ),
             Self::TooManyAverages { max } => {
                 write!(
                     f,

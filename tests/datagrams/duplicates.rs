@@ -257,7 +257,7 @@ fn a_section_without_rumors_is_no_duplicate() {
 #[test]
 fn a_rumor_just_before_the_end_of_a_leave_arms_no_timer() {
     let mut pair = Pair::new();
-    pair.input(Input::Leave);
+    pair.input(Input::LeaveAtOnce);
     let sent: Vec<Record> = pair.sent().iter().flat_map(|bytes| opened(CAST[1].boot, bytes)).collect();
     let nonce =
         sent.iter().find_map(|record| if let Record::Leave { nonce, .. } = record { Some(*nonce) } else { None });

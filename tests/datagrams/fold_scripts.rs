@@ -1,10 +1,10 @@
 //! Runs the fuzz script for folds on random bytes, without a fuzzer, and tests single pages that no writer would send.
 
-use bruit::internals::Rng;
 use bruit::internals::wire::{MIN_MAX_DATAGRAM, Nature, StateHead};
+use bruit::internals::{NodeHooks, Rng};
 use bruit::{Class, Config, Input, Limits, Node, NodeId, Profile, SharedOp, SharedValue, SharedWrite, Span, Stamp};
 
-use super::anna::{NOW, feed, from, node_with, with_one_member};
+use super::anna::{NOW, feed, founder_with, from, introduce, node_with, with_one_member};
 use super::node::folds::{Reached, run};
 use crate::common::cast::CAST;
 use crate::common::params::params_with;
@@ -37,14 +37,20 @@ fn arbitrary_logs_and_folds_cause_no_panic() {
     }
 }
 
-/// Sends the node a contribution to the key `k` that overwrites the writes `names`.
-fn contribute(node: &mut Node, stamp: Stamp, names: &[Stamp], ttl_ms: u32) {
+/// Returns a contribution to the key `k` that overwrites the writes `names`.
+fn contribution(stamp: Stamp, names: &[Stamp], ttl_ms: u32) -> Written {
     let mut value = vec![0, 0, names.len() as u8, 0, 0, 0, 0, 0, 0, 0, 0, 0];
     value.extend(names.iter().flat_map(|named| named.to_bytes()));
     let Stamp { owner, life: generation, version } = stamp;
     let nature = Nature { class: Class::Normal, durable: true, shared: true, removed: false };
     let entry = Written { version, check: 0, nature, ttl_ms, age_ms: Some(0), key: b"k".to_vec(), value };
-    let entries = vec![Written { check: entry.entry().draft.hash(owner, generation), ..entry }];
+    Written { check: entry.entry().draft.hash(owner, generation), ..entry }
+}
+
+/// Sends the node a [`contribution`].
+fn contribute(node: &mut Node, stamp: Stamp, names: &[Stamp], ttl_ms: u32) {
+    let Stamp { owner, life: generation, version } = stamp;
+    let entries = vec![contribution(stamp, names, ttl_ms)];
     let head = StateHead { owner, life: generation, base: version - 1, upto: version, floor: 0, beyond: 0 };
     feed(node, &from(CAST[1]).seal(&[Record::StatePage { head, entries }], MIN_MAX_DATAGRAM).0);
 }
@@ -63,6 +69,33 @@ fn a_log_that_another_process_has_written_is_finished() {
         assert!(!set(&mut node, key).has_same_generation(&first));
         assert!(matches!(node.shared(key), Some((_, SharedValue::Bytes(b"v")))));
     }
+}
+
+/// The accounts in a finished log would stay while its writer runs, since only the writer removes them.
+#[test]
+fn a_stale_copy_of_an_own_write_finishes_no_log() {
+    let limits = Limits { state_keys: 16, ..Limits::for_members(8) };
+    let mut node = founder_with(params_with(&Config::new(Profile::Local), &limits), "");
+    introduce(&mut node, CAST[1]);
+    set(&mut node, b"a");
+    let own = set(&mut node, b"k");
+    for writer in 1..100 {
+        contribute(&mut node, Stamp { owner: NodeId::from_u64(writer), life: 0xf8000, version: 1 }, &[], 0);
+    }
+    assert!(node.lacks_room());
+    let me = node.me().id;
+    let has_own = |node: &Node| node.shared_contributions(b"k").any(|held| held.stamp.owner == me);
+    let (base, upto) = (own.version - 1, own.version);
+    let head = StateHead { owner: own.owner, life: own.life, base, upto, floor: upto, beyond: 0 };
+    feed(&mut node, &from(CAST[1]).seal(&[Record::StatePage { head, entries: Vec::new() }], MIN_MAX_DATAGRAM).0);
+    assert!(!has_own(&node), "the page shows that the write is gone");
+
+    let stale = Record::StatePage { head: StateHead { floor: 1, ..head }, entries: vec![contribution(own, &[], 0)] };
+    let later = NOW + node.settle_time() * 2;
+    node.receive(later, CAST[1].addr, &from(CAST[1]).seal(&[stale], MIN_MAX_DATAGRAM).0);
+    assert!(!has_own(&node));
+    let unset = SharedWrite { key: b"a", op: SharedOp::Unset, rule: None, class: Class::Normal, wall_ms: 0 };
+    assert!(node.write_shared(later, unset).expect("an unset has room").has_same_generation(&own));
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod common;
 mod data_dir;
 mod default_key;
 mod dscp;
+mod ending;
 mod fences;
 mod handle;
 mod hosts;

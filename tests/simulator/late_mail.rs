@@ -227,7 +227,7 @@ impl Trio {
         if self.dice.below(3) > 0 {
             self.left = self.net.nodes[RETURNS].me().incarnation.generation();
             self.tally.leaves += 1;
-            self.give(RETURNS, Input::Leave);
+            self.give(RETURNS, Input::LeaveAtOnce);
             self.some_steps(12);
         }
         let gone = self.net.nodes.remove(RETURNS);

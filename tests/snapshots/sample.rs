@@ -87,7 +87,7 @@ fn write_checkpoint(net: &mut Net) {
         }
         net.run_for(Span::secs(2));
         let now = net.now();
-        net.node(2).leave(now).expect("it is a member");
+        net.node(2).handle_input(now, bruit::Input::LeaveAtOnce).expect("it is a member");
         net.run_for(Span::secs(1));
         net.crash(2);
         net.start(2);

@@ -168,7 +168,7 @@ pub fn shared<'a>(key: &'a str, rule: MergeRule, op: SharedOp<'a>) -> SharedWrit
 /// Returns the value of a shared key as text, or `None` if it has none.
 pub fn value(node: &Node, key: &str) -> Option<String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    match node.shared(key.as_bytes())?.1 {
+    match node.merged(key.as_bytes())?.1 {
         SharedValue::Absent => None,
         SharedValue::Bytes(bytes) => Some(text(bytes)),
         SharedValue::Number(number) => Some(number.to_string()),

@@ -161,9 +161,10 @@ fn an_expiry_removes_all_that_it_has_replaced() {
         let mut meter = Entries;
         let mut network = with_latest_values(&mut meter, writers);
         let write = |node: &mut Node, now, write| node.write_shared_with_ttl(now, &write, Span::secs(5));
-        network.share_by(0, "seen", LONG, Some(MergeRule::Latest), write);
+        // It has room for one name, and replaces the other values by its time.
+        network.share_by(0, "seen", SharedOp::Set(&[7; 34]), Some(MergeRule::Latest), write);
         network.run(6_000);
-        assert!(network.refused == 0 && (0..2).all(|number| network.node(number).shared(b"seen").is_none()));
+        assert!(network.refused == 0 && (0..2).all(|number| network.node(number).merged(b"seen").is_none()));
         assert!(network.calls.iter().all(|call| call.cost <= 4 * STEP));
         longest(&network, "write_shared")
     });
@@ -181,7 +182,7 @@ fn a_slow_clock_overwrites_many_values_in_steps() {
         assert_eq!((counting(&network, 0, "seen"), network.refused), (1, 0));
         network.agree();
         for number in 0..2 {
-            assert!(matches!(network.node(number).shared(b"seen"), Some((_, SharedValue::Bytes(b"slow")))));
+            assert!(matches!(network.node(number).merged(b"seen"), Some((_, SharedValue::Bytes(b"slow")))));
         }
         longest(&network, "write_shared")
     });
@@ -226,7 +227,7 @@ fn many_unsets_of_a_steady_counter_cost_as_much_as_few() {
         network.calls.clear();
         network.share(0, "hits", SharedOp::Add(1));
         network.run(3_000);
-        assert!(matches!(network.node(1).shared(b"hits"), Some((_, SharedValue::Number(1)))) && network.refused == 0);
+        assert!(matches!(network.node(1).merged(b"hits"), Some((_, SharedValue::Number(1)))) && network.refused == 0);
         network.calls.clear();
         network.share(0, "hits", SharedOp::Unset);
         longest(&network, "write_shared")
@@ -267,7 +268,7 @@ fn restarted_inserters_remove_the_additions_of_their_predecessors() {
 /// Returns the entries that a read of a shared key touches.
 fn cost_of_read(node: &Node, key: &str) -> u64 {
     let before = node.entries_touched();
-    let _value = node.shared(key.as_bytes());
+    let _value = node.merged(key.as_bytes());
     node.entries_touched() - before
 }
 
@@ -290,7 +291,7 @@ fn a_read_skips_the_writers_that_a_fold_has_replaced() {
         network.run(500);
     }
     network.run(30_000);
-    assert!(matches!(network.node(0).shared(b"old"), Some((_, SharedValue::Number(100)))));
+    assert!(matches!(network.node(0).merged(b"old"), Some((_, SharedValue::Number(100)))));
     let longest = longest(&network, "tick");
     assert!((1..16).contains(&longest), "a read touches {longest} entries");
 }

@@ -16,7 +16,7 @@ const STEPS: u32 = 40;
 /// Returns the value that a host has for a shared key, as text.
 fn seen(world: &Cluster, host: HostId, key: &[u8]) -> String {
     let node = world.node(host).expect("it runs");
-    match node.shared(key) {
+    match node.merged(key) {
         Some((rule, SharedValue::Set)) => {
             let mut all: Vec<_> = node.shared_elements(key).collect();
             all.sort_unstable();

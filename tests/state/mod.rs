@@ -16,6 +16,7 @@ mod full;
 mod gone;
 mod hot_keys;
 mod join;
+mod leaving;
 mod lives;
 mod logs;
 mod long;

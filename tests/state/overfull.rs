@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bruit::{Config, Limits, Profile, Refusal, SharedOp, SharedWrite, Span};
-use bruit_sim::{Bounds, Death, HostId};
+use bruit_sim::{Bounds, Death, HostId, Spec};
 
 use super::folds::add_and_restart;
 use super::shared::{all_see, op, seen, set};
@@ -80,6 +80,28 @@ fn a_node_that_has_refused_an_entry_is_not_ready() {
     }
     assert!(world.node(hosts[0]).expect("it runs").lacks_room());
     assert_eq!(world.write_shared(hosts[0], set("new", "v")), Err(Refusal::NotReady));
+}
+
+/// The two lack the same keys, and hear only of each other.
+#[test]
+fn full_stores_that_agree_stay_unready() {
+    let (mut world, hosts) = overfull(1, WRITES[0]);
+    let twin = Spec { name: "twin".parse().expect("a name"), ..world.spec(hosts[0]).clone() };
+    world.network.partition(&[&hosts[..1], &hosts[1..]]);
+    world.start(&twin, &[world.addr(hosts[0])]).expect("a good spec");
+    assert_eq!(world.run_until(Span::secs(600), |world| ready_count(world, &hosts[..1]) > 0), None);
+}
+
+#[test]
+fn overfull_members_learn_of_a_departure() {
+    let (mut world, hosts) = overfull(1, WRITES[0]);
+    let key = b"bruit.leaving";
+    let leaving = bruit::Write { key, value: Some(b"1"), class: bruit::Class::Urgent, durable: false, ttl: None };
+    assert_eq!(world.write(hosts[0], leaving), Ok(()));
+    world.run_for(Span::secs(5));
+    for node in hosts.iter().filter_map(|host| world.node(*host)) {
+        assert_eq!(node.candidates(bruit::owners::Among::ALL).count(), hosts.len() - 1);
+    }
 }
 
 #[test]

@@ -23,7 +23,7 @@ pub fn with(rule: MergeRule, write: SharedWrite<'_>) -> SharedWrite<'_> {
 pub fn seen(world: &Cluster, host: HostId, key: &str) -> String {
     let node = world.node(host).expect("it runs");
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("text");
-    match node.shared(key.as_bytes()) {
+    match node.merged(key.as_bytes()) {
         None => "unknown".to_owned(),
         Some((_, SharedValue::Absent)) => "absent".to_owned(),
         Some((_, SharedValue::Bytes(value))) => text(value),

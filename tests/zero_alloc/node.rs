@@ -202,7 +202,7 @@ fn act(all: &mut Hosts) {
             all.saw("crashes");
         }
         1 => {
-            let told = all.give(host, Input::Leave);
+            let told = all.give(host, Input::LeaveAtOnce);
             all.attend(host);
             all.saw(if told.is_ok() { "leaves" } else { "leaves refused" });
         }

@@ -89,7 +89,7 @@ impl Cache {
             // An entry that finds no owner is only a miss later.
             self.ask_owner(&(key, Some((value, ttl)))).await.ok();
         }
-        self.node.shutdown(Duration::from_secs(5)).await;
+        self.node.shutdown(Duration::from_secs(5)).await.into_result()?;
         Ok(())
     }
 

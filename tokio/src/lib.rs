@@ -324,8 +324,8 @@ impl Node {
         self.writes.run(move || write(&handle)).await
     }
 
-    /// Leaves the cluster, waits until enough members know, and ends the node. Returns how it has ended. After the time
-    /// `timeout`, the node ends even if it has not left.
+    /// Hands the keys and rumors over, leaves the cluster, and ends the node. Returns how it has ended:
+    /// [`Shutdown::Unconfirmed`] if the last ones may be lost. After the time `timeout`, the node ends even if it has not left.
     ///
     /// If the future is dropped after it was first polled, the node leaves and ends all the same.
     pub async fn shutdown(&self, timeout: Duration) -> Shutdown {

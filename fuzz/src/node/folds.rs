@@ -165,7 +165,7 @@ impl Stage {
         let (key, value) = (*u.choose(&KEYS)?, u.ratio(2, 3)?.then_some(&b"v"[..]));
         let own = Write { key, value, class: Class::Normal, durable: u.arbitrary()?, ttl: None };
         let _may_be_refused = match u.int_in_range(0..=31)? {
-            0 => self.node.handle_input(self.now, Input::Leave),
+            0 => self.node.handle_input(self.now, Input::LeaveAtOnce),
             1 | 2 => self.node.handle_input(self.now, Input::ResetState),
             3..=8 => self.node.handle_input(self.now, Input::Remove(about.id())),
             9..=13 => self.node.survey(self.now, self.pages.stamp(u)?),

@@ -29,6 +29,11 @@ pub(crate) struct Departure {
     handover: AtomicU8,
     /// The time limit for handing the keys over, in nanoseconds.
     handover_within: AtomicU64,
+    /// Whether the node leaves after the next handover.
+    is_last_handover: AtomicBool,
+    /// Whether that handover has failed, and whether the program has been told so.
+    is_unconfirmed: AtomicBool,
+    is_reported: AtomicBool,
     /// Whether answers of the program wait for the event loop.
     has_replies: AtomicBool,
     /// The number of rumors that were unsent when the node left or ended.
@@ -86,6 +91,29 @@ impl Departure {
         *callers = Callers { count: callers.count + 1, deadline: Some(now + within), failed_at: None };
         self.handover_within.store(Span::from(within).as_nanos(), SeqCst);
         self.handover.store(REQUESTED, SeqCst);
+    }
+
+    /// Notes that the node leaves after the next handover. It takes no writes from the beginning of that one.
+    pub(crate) fn expect_last_handover(&self) {
+        self.is_last_handover.store(true, SeqCst);
+    }
+
+    pub(crate) fn is_last_handover(&self) -> bool {
+        self.is_last_handover.load(SeqCst)
+    }
+
+    /// Notes that the node leaves although no member has confirmed its keys and rumors.
+    pub(crate) fn note_unconfirmed(&self) {
+        self.is_unconfirmed.store(true, SeqCst);
+    }
+
+    pub(crate) fn is_unconfirmed(&self) -> bool {
+        self.is_unconfirmed.load(SeqCst)
+    }
+
+    /// Notes that the program learns how the node has ended. Returns whether that is the first time.
+    pub(crate) fn note_reported(&self) -> bool {
+        !self.is_reported.swap(true, SeqCst)
     }
 
     /// Whether a handover was requested, and has not begun.

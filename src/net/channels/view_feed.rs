@@ -27,7 +27,7 @@ use crate::net::wakeups::mailbox::{NoItem, Receiver, Sender, from_loop};
 use crate::node::Node;
 use crate::state::shared::values::Share;
 use crate::state::store::{Store, Time};
-use crate::state::{AttributeEntry, SlotContent};
+use crate::state::{AttributeEntry, SlotContent, is_control};
 use crate::types::{BootId, Instant, NodeId, Phase, Span};
 use crate::wire::State;
 
@@ -36,11 +36,6 @@ use crate::wire::State;
 const COPIED_PER_ROUND: usize = 256;
 /// The number of slots that a round marks, while the copy begins.
 const MARKED_PER_ROUND: usize = 4_096;
-
-/// Whether a key is one by which bruit's tools talk to each other. Views keep them apart, for watches that ask for them.
-pub(crate) fn is_control(key: &[u8]) -> bool {
-    key.starts_with(b"bruit.")
-}
 
 /// The requests for a batch, and the loop's wish for one to fill.
 #[derive(Debug, Default)]
@@ -132,6 +127,8 @@ pub(crate) struct FeedWriter {
     unmarked: Range<u32>,
     /// Whether the last batch has left no marks.
     was_last: bool,
+    /// Whether the last batch has said that the node is ready.
+    was_ready: bool,
     /// Whether the copy includes the program's shared keys.
     copies_all: bool,
     /// The slots of the store whose content the thread holds. Not kept up to date with `copies_all`.
@@ -165,6 +162,7 @@ pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
         unmarked: 0..0,
         unmarked_members: 0..0,
         was_last: true,
+        was_ready: false,
         copies_all: false,
         copied: SlotSet::new(Store::entry_slots(limits)),
         answered: 0,
@@ -233,7 +231,8 @@ impl FeedWriter {
         if !self.mark_first_slots(node) {
             return true;
         }
-        if request == self.answered && !self.has_marks(node) {
+        let is_as_ready = node.is_ready() == self.was_ready;
+        if request == self.answered && is_as_ready && !self.has_marks(node) {
             return false;
         }
         self.requests.lacks_batch.store(true, Relaxed);
@@ -248,12 +247,13 @@ impl FeedWriter {
         }
         self.requests.lacks_batch.store(!batch.is_last, Relaxed);
         let was_last = core::mem::replace(&mut self.was_last, batch.is_last);
-        let repeats_view = was_last && batch.is_last && batch.records.is_empty();
+        let repeats_view = was_last && is_as_ready && batch.is_last && batch.records.is_empty();
         if repeats_view && request == self.answered {
             self.unfilled = Some(batch);
             return false;
         }
         self.answered = request;
+        self.was_ready = batch.moment.is_ready;
         let has_room = self.filled.put(batch);
         debug_assert!(has_room, "there is only one batch");
         false

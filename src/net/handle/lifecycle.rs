@@ -6,7 +6,7 @@
 
 use core::fmt;
 use core::time::Duration;
-use std::sync::Arc;
+use std::io::Write;
 
 use super::Handle;
 use crate::net::channels::ending;
@@ -34,10 +34,17 @@ const READY_WITHIN: Duration = Duration::from_secs(4);
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub enum Shutdown {
-    /// The node has left the cluster, and then ended.
+    /// The node has handed its keys and rumors over, has left the cluster, and then ended. A node that was its whole cluster had
+    /// nothing to hand over.
     Left {
         /// The number of members that have acknowledged the departure. These members tell the others. If the number is
         /// 0 although other members were up, the other members may take the departure for a crash.
+        told: u32,
+    },
+    /// The node has left and ended, but no member has confirmed that it holds its keys, rumors and answers. **The last ones may
+    /// be lost**, although their calls have succeeded. A data folder still has the keys.
+    Unconfirmed {
+        /// As in [`Shutdown::Left`].
         told: u32,
     },
     /// The node has ended without leaving: the timeout had passed, or another handle had stopped the node. The other
@@ -46,6 +53,18 @@ pub enum Shutdown {
     /// The event loop hangs, or was never run. The node ends when the loop goes on.
     Hangs,
 }
+
+impl Shutdown {
+    /// Turns all but [`Shutdown::Left`] into an error, for `?`.
+    ///
+    /// # Errors
+    /// When the last writes and rumors of the node may be lost, or the others may take its end for a crash.
+    pub const fn into_result(self) -> Result<(), Self> {
+        if matches!(self, Self::Left { .. }) { Ok(()) } else { Err(self) }
+    }
+}
+
+impl core::error::Error for Shutdown {}
 
 /// # Joining and leaving
 impl Handle {
@@ -144,13 +163,14 @@ impl Handle {
     /// call, use [`Handle::shutdown`] alone.
     ///
     /// The node first [hands its keys and rumors over](Handle::hand_over), for at most half a second. It skips that if
-    /// a handover has failed in the last half second.
+    /// a handover has failed in the last half second. [`Handle::shutdown`] then says whether that has succeeded.
     ///
     /// # Errors
     /// When the node refuses the request, or the loop does not accept or answer it.
     pub fn leave(&self) -> Result<(), CommandError> {
-        hand_over_briefly(&self.0.shared);
-        let left = self.0.commands.call_in_steps(|turn| (!turn.node.is_amid_write()).then(|| turn.input(Input::Leave)));
+        self.hand_over_briefly();
+        let left =
+            self.0.commands.call_in_steps(|turn| (!turn.node.is_amid_write()).then(|| turn.input(Input::LeaveAtOnce)));
         left?.map_err(CommandError::Refused)
     }
 
@@ -174,8 +194,8 @@ impl Handle {
 
     /// Leaves the cluster, waits until enough members know, and ends the node. Returns how it has ended.
     ///
-    /// The node first [hands its keys, rumors and answers over](Handle::hand_over), for at most half of `timeout`;
-    /// [`Handle::unsent_rumors`] says if that was too short. Leaving then takes about
+    /// The node first [hands its keys, rumors and answers over](Handle::hand_over), for at most half of `timeout`, and
+    /// refuses further writes. If no member confirms them, the result is [`Shutdown::Unconfirmed`]. Leaving then takes about
     /// one round trip, and at most three gossip intervals. If more rumors wait than their queue holds, the program gets
     /// up to half a second to read them. After the time `timeout`, the node ends even if it has not
     /// left. All handles of the node stay valid: they return its last members and counters. A node with a data folder then
@@ -184,7 +204,8 @@ impl Handle {
         let shared = &self.0.shared;
         let began = std::time::Instant::now();
         self.0.viewer.catch_up_before_end();
-        hand_over(shared, timeout / 2);
+        self.hand_over_last(|| hand_over(shared, timeout / 2));
+        shared.departure.note_reported();
         ending::leave(shared);
         if !shared.wait_stopped(timeout.saturating_sub(began.elapsed())) {
             ending::stop(shared);
@@ -194,8 +215,65 @@ impl Handle {
         }
         ending::wait_for_last_snapshot(shared);
         match shared.vitals.phase() {
+            Phase::Left if shared.departure.is_unconfirmed() => Shutdown::Unconfirmed { told: shared.departure.acks() },
             Phase::Left => Shutdown::Left { told: shared.departure.acks() },
             Phase::Idle | Phase::Joining | Phase::Joined | Phase::Leaving => Shutdown::Stopped,
+        }
+    }
+
+    /// Whether the node is a member, and no other one is up or awaited.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_whole_cluster(&self) -> bool {
+        let mut is_other_up = false;
+        self.visit_members(|member| is_other_up |= member.state.is_up() && !member.is_self);
+        !is_other_up && self.stranded().is_none() && self.phase() == Phase::Joined
+    }
+
+    /// Runs the handover of a node that is about to leave, and notes its failure.
+    fn hand_over_last(&self, hand_over: impl FnOnce() -> bool) {
+        let shared = &*self.0.shared;
+        // A node whose loop has never run has nothing, and one that has left or ended has its result.
+        let is_open = matches!(self.phase(), Phase::Joining | Phase::Joined) && !shared.has_stopped();
+        shared.departure.expect_last_handover();
+        let is_done = hand_over();
+        if is_open && !is_done && !self.is_whole_cluster() {
+            shared.departure.note_unconfirmed();
+        }
+    }
+
+    /// Makes a node that is about to leave hand its keys over, unless the program has just tried that without success.
+    fn hand_over_briefly(&self) {
+        let shared = &*self.0.shared;
+        self.hand_over_last(|| {
+            !shared.departure.has_failed_within(HANDOVER_WITHIN) && hand_over(shared, HANDOVER_WITHIN)
+        });
+    }
+
+    /// Makes the node leave and then end, without waiting for the end. Returns when the farewell is sent, since the process may
+    /// exit right afterwards. A drop has no result, so this reports a failed handover on the standard error.
+    pub(super) fn say_farewell(&self) {
+        let (shared, began) = (&self.0.shared, std::time::Instant::now());
+        self.hand_over_briefly();
+        // After a failed handover, only the farewell tells the members of the unsent rumors. A full link may drop it, so
+        // wait until it is acknowledged or has been repeated.
+        let is_cut_short = shared.departure.handover_result() == Some(false);
+        ending::leave(shared);
+        poll_until(FAREWELL_WITHIN.saturating_sub(began.elapsed()), || match shared.vitals.phase_after_round() {
+            Phase::Leaving if !is_cut_short => Some(()),
+            Phase::Left => Some(()),
+            Phase::Idle | Phase::Joining | Phase::Joined | Phase::Leaving => shared.has_stopped().then_some(()),
+        });
+        if shared.departure.is_unconfirmed() && shared.departure.note_reported() {
+            let (name, end) = (self.name(), Shutdown::Unconfirmed { told: 0 });
+            let advice = "call Handle::shutdown or bruit_leave, which wait longer and return the result";
+            let line = format!("bruit: the node {name} has {end}; {advice}");
+            // Tests capture the output of `eprintln`, but it panics if the pipe is broken.
+            if self.is_in_memory() {
+                eprintln!("{line}");
+            } else {
+                let _nobody_reads = writeln!(std::io::stderr(), "{line}");
+            }
         }
     }
 }
@@ -212,34 +290,14 @@ fn hand_over(shared: &Shared, timeout: Duration) -> bool {
     is_done
 }
 
-/// Makes a node that is about to leave hand its keys over, unless the program has just tried that without success.
-pub(crate) fn hand_over_briefly(shared: &Shared) {
-    if !shared.departure.has_failed_within(HANDOVER_WITHIN) {
-        hand_over(shared, HANDOVER_WITHIN);
-    }
-}
-
-/// Makes a node leave and then end, without waiting for the end. Returns when the farewell is sent, since the process may
-/// exit right afterwards.
-pub(crate) fn say_farewell(shared: &Arc<Shared>) {
-    let began = std::time::Instant::now();
-    hand_over_briefly(shared);
-    // After a failed handover, only the farewell tells the members of the unsent rumors. A full link may drop it, so
-    // wait until it is acknowledged or has been repeated.
-    let is_cut_short = shared.departure.handover_result() == Some(false);
-    ending::leave(shared);
-    poll_until(FAREWELL_WITHIN.saturating_sub(began.elapsed()), || match shared.vitals.phase_after_round() {
-        Phase::Leaving if !is_cut_short => Some(()),
-        Phase::Left => Some(()),
-        Phase::Idle | Phase::Joining | Phase::Joined | Phase::Leaving => shared.has_stopped().then_some(()),
-    });
-}
-
 /// Prints a sentence without a full stop.
 impl fmt::Display for Shutdown {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Left { told } => write!(f, "left the cluster; members that acknowledged it: {told}"),
+            Self::Unconfirmed { .. } => f.write_str(
+                "left the cluster, but no member has confirmed its keys and rumors, so the last ones may be lost",
+            ),
             Self::Stopped => f.write_str("ended without leaving the cluster; the other members may see a crash"),
             Self::Hangs => f.write_str("the event loop hangs, or was never run; the node ends when the loop goes on"),
         }

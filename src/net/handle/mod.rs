@@ -179,7 +179,7 @@ impl Drop for Owner {
         // After `Handle::stop`, the node ends without a farewell to the other members.
         let leaves = self.0.leaves.load(Ordering::Relaxed) && !shared.is_stopping();
         if leaves {
-            lifecycle::say_farewell(shared)
+            Handle::guest(Arc::clone(&self.0)).say_farewell()
         } else {
             ending::stop(shared)
         }

@@ -45,19 +45,26 @@ pub(super) struct ValueJob {
     bytes: Vec<u8>,
     /// The value without its bytes. `None` if the key is too large for one step.
     found: Option<SharedValue<'static>>,
+    is_conflict: bool,
 }
 
 impl Default for ValueJob {
     fn default() -> Self {
-        Self { key: Vec::with_capacity(KEY_MAX), bytes: Vec::with_capacity(ROOM), found: None }
+        Self { key: Vec::with_capacity(KEY_MAX), bytes: Vec::with_capacity(ROOM), found: None, is_conflict: false }
     }
 }
 
 impl AnyJob for ValueJob {
     fn run(&mut self, turn: &mut Turn<'_>) -> bool {
-        let Self { key, bytes, found } = self;
-        let is_small = !is_large(turn.node, key) && !turn.node.has_set(key);
-        *found = is_small.then(|| match turn.node.shared(key).map_or(SharedValue::Absent, |(_, value)| value) {
+        let Self { key, bytes, found, is_conflict } = self;
+        if is_large(turn.node, key) || turn.node.has_set(key) {
+            *found = None;
+            return true;
+        }
+        let merged = turn.node.merged(key);
+        *is_conflict = matches!(merged, Some((_, SharedValue::Conflict)));
+        let shown = if *is_conflict { turn.node.shared(key) } else { merged };
+        *found = Some(match shown.map_or(SharedValue::Absent, |(_, value)| value) {
             SharedValue::Bytes(value) => {
                 value.clone_into(bytes);
                 SharedValue::Bytes(&[])
@@ -72,7 +79,8 @@ impl AnyJob for ValueJob {
 }
 
 impl Handle {
-    /// Passes the value of a shared key to `read`, without an allocation and without views. Returns `None` for a set and for
+    /// Passes the value of a shared key to `read`, and whether it is in conflict, without an allocation and without views.
+    /// Returns `None` for a set and for
     /// a key with many writers, which need [`Handle::shared`].
     ///
     /// # Errors
@@ -81,12 +89,12 @@ impl Handle {
     pub fn read_plain<R>(
         &self,
         key: &[u8],
-        read: impl FnOnce(SharedValue<'_>) -> R,
+        read: impl FnOnce(SharedValue<'_>, bool) -> R,
     ) -> Result<Option<R>, CommandError> {
         self.check_ready()?;
         let take = |job: &ValueJob| match job.found? {
-            SharedValue::Bytes(_) => Some(read(SharedValue::Bytes(&job.bytes))),
-            other => Some(read(other)),
+            SharedValue::Bytes(_) => Some(read(SharedValue::Bytes(&job.bytes), job.is_conflict)),
+            other => Some(read(other, job.is_conflict)),
         };
         self.0.state.call_reusing(&self.0.value_jobs, |job| key.clone_into(&mut job.key), take)
     }

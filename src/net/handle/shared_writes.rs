@@ -6,13 +6,12 @@ use std::sync::{Arc, PoisonError};
 use super::shared_reads::Found;
 use super::{Handle, shared_reads};
 use crate::net::channels::calls::Turn;
-use crate::net::channels::view_feed::is_control;
 use crate::net::error::CommandError;
 use crate::net::system::clock::wall_ms;
 use crate::net::values::Merged;
-use crate::node::{Input, Node};
+use crate::node::Node;
 use crate::state::shared::set_elements::CHUNK;
-use crate::state::{SharedOp, SharedValue, SharedWrite};
+use crate::state::{SharedOp, SharedValue, SharedWrite, is_control};
 use crate::types::{Class, MergeRule, Refusal, Span};
 
 /// The most writes in one call of the event loop. Each takes a few microseconds.
@@ -51,7 +50,8 @@ type Outcome = (Option<MergeRule>, (u32, u64));
 struct Sum(Option<i64>);
 
 impl Handle {
-    /// Makes the writes in their order, and returns the outcome of each. A refused write does not stop the others.
+    /// Makes the writes in their order, and returns the outcome of each. A refused write does not stop the others. The caller
+    /// decides whether a key may begin with `bruit.`.
     #[doc(hidden)]
     #[must_use]
     pub fn write_all_shared(&self, writes: &Arc<[KeyWrite]>) -> Vec<Result<Outcome, CommandError>> {
@@ -159,19 +159,13 @@ impl KeyWrite {
     fn carry_out(&self, turn: &mut Turn<'_>, wall_ms: u64, sum: Option<Sum>) -> Result<(), Refusal> {
         let write = |op| SharedWrite { key: &self.key, op, rule: self.rule, class: self.class, wall_ms };
         let op = match &self.op {
-            KeyOp::Set(value) => SharedOp::Set(value),
+            KeyOp::Set(value) | KeyOp::SetBeside(value) => SharedOp::Set(value),
             KeyOp::Add(amount) => SharedOp::Add(*amount),
             KeyOp::Insert(element) => SharedOp::Insert(element),
             KeyOp::Remove(element) => SharedOp::Remove(element),
-            KeyOp::SetBeside(value) => {
-                return turn.node.write_shared_beside(turn.now, &write(SharedOp::Set(value)), self.ttl);
-            }
             KeyOp::BringTo(total) => return bring_to(turn, &write(SharedOp::Unset), sum, *total),
         };
-        match self.ttl {
-            Some(ttl) => turn.node.write_shared_with_ttl(turn.now, &write(op), ttl),
-            None => turn.input(Input::WriteShared(write(op))),
-        }
+        turn.node.write_any_shared(turn.now, &write(op), self.ttl, matches!(self.op, KeyOp::SetBeside(_)))
     }
 
     fn outcome(&self, node: &Node) -> Outcome {
@@ -190,11 +184,11 @@ impl KeyWrite {
 
 /// Sets the counter that `unset` names to `total`, by adding the difference. Without a `sum`, reads it.
 fn bring_to(turn: &mut Turn<'_>, unset: &SharedWrite<'_>, sum: Option<Sum>, total: i64) -> Result<(), Refusal> {
-    let Sum(present) = sum.unwrap_or_else(|| match turn.node.shared(unset.key) {
+    let Sum(present) = sum.unwrap_or_else(|| match turn.node.merged(unset.key) {
         Some((_, SharedValue::Number(present))) => Sum(Some(present)),
         Some(_) | None => Sum(None),
     });
-    let mut write = |op| turn.input(Input::WriteShared(SharedWrite { op, ..*unset }));
+    let mut write = |op| turn.node.write_any_shared(turn.now, &SharedWrite { op, ..*unset }, None, false);
     let added = match present {
         None => return write(SharedOp::Add(total)),
         Some(present) if present == total => return Ok(()),

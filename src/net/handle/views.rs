@@ -189,10 +189,10 @@ impl Handle {
 
     /// Tells all members that this node will leave. Their views show it as
     /// [leaving](crate::net::ViewMember::is_leaving), so they can stop sending it work. The node goes on as before:
-    /// finish the work that it has, and then call [`Handle::shutdown`].
+    /// finish the work that it has, and then call [`Handle::shutdown`]. This also works when the store is full.
     ///
     /// # Errors
-    /// When the store is full, the node has left, or the event loop does not answer.
+    /// When the node has left, or the event loop does not answer.
     pub fn announce_departure(&self) -> Result<(), CommandError> {
         self.0.viewer.write_attributes(&[(DEPARTURE_KEY.as_bytes(), Some(b"1"))])
     }

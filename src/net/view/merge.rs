@@ -7,18 +7,21 @@ use std::collections::BTreeMap;
 use super::map::{Key, Map};
 use super::value::ViewValue;
 use crate::net::values::Merged;
-use crate::state::encoding::{LOGICAL_BITS, greater};
+use crate::state::encoding::LOGICAL_BITS;
 use crate::state::shared::values::{Share, clamped, is_conflicting_unset};
 use crate::state::store::Stamp;
 use crate::types::MergeRule;
 
-/// A value in the order of maximums and minimums.
+/// A candidate for a maximum or a minimum. Among those of one rule, the winner is the greatest.
 #[derive(PartialEq, Eq)]
-struct Ranked(Key);
+struct Ranked(MergeRule, Key);
 
 impl Ord for Ranked {
-    fn cmp(&self, other: &Self) -> Ordering {
-        greater(&self.0, &other.0).cmp(&greater(&other.0, &self.0))
+    fn cmp(&self, Self(other_rule, other): &Self) -> Ordering {
+        let Self(rule, value) = self;
+        (*rule as u8)
+            .cmp(&(*other_rule as u8))
+            .then_with(|| rule.prefers(value, other).cmp(&rule.prefers(other, value)))
     }
 }
 
@@ -115,7 +118,7 @@ impl Merge {
         for text in texts {
             if rule == MergeRule::Set { &mut self.elements } else { &mut self.values }.apply(text, sign);
             if matches!(rule, MergeRule::Max | MergeRule::Min) {
-                recount(&mut self.ranking, Ranked(Key::clone(text)), sign);
+                recount(&mut self.ranking, Ranked(rule, Key::clone(text)), sign);
             }
         }
         self.open = self.open.saturating_add_signed(sign * i32::from(share.head.leaves_rule_open));
@@ -158,8 +161,8 @@ impl Merge {
             },
             MergeRule::Latest => self.timed.last()?.value.clone().map_or(Outcome::Absent, Outcome::Bytes),
             MergeRule::Max | MergeRule::Min => {
-                let ends = [self.ranking.first_key_value()?, self.ranking.last_key_value()?].map(|(it, _)| &it.0);
-                let all = ends.into_iter().chain(self.timed.iter().filter_map(|it| it.value.as_ref()));
+                let (Ranked(_, best), _) = self.ranking.last_key_value()?;
+                let all = core::iter::once(best).chain(self.timed.iter().filter_map(|it| it.value.as_ref()));
                 Outcome::Bytes(Key::clone(all.reduce(|held, new| if rule.prefers(new, held) { new } else { held })?))
             }
             MergeRule::Counter => Outcome::Sum,

@@ -7,7 +7,7 @@ use super::map::{Key, Map};
 use super::member::{ShownAttributes, ViewMember};
 use super::merge::Merge;
 use super::value::ViewValue;
-use super::{Roster, View, is_control, is_reserved};
+use super::{DEPARTURE_KEY, Roster, View, is_control, is_reserved};
 use crate::bounded::EntrySlot;
 use crate::net::channels::shared::Shared;
 use crate::net::channels::view_feed::{Batch, MemberRecord, Moment, Record};
@@ -244,6 +244,12 @@ const SETTLE_TIMES: u32 = 2;
 /// The longest time for which a value without an entry is shown. A node with a full store never agrees with others.
 const KEPT_MAX: Span = Span::secs(60);
 
+/// Whether an attribute shows without the earlier ones. A node that is not ready may have no room for these, and must still see
+/// that their member leaves.
+fn skips_order(key: &[u8], moment: &Moment) -> bool {
+    !moment.is_ready && key == DEPARTURE_KEY.as_bytes()
+}
+
 /// An entry that the node holds.
 struct Held {
     slot: EntrySlot,
@@ -362,6 +368,7 @@ impl Attributes {
             if shown.and_then(|entry| entry.expires).is_some_and(|at| at <= moment.now) {
                 self.show(&key, None);
             }
+            let upto = if skips_order(&key, moment) { Some(u64::MAX) } else { upto };
             let is_final = is_self || self.has_groups && shown.is_some_and(|entry| entry.plain_hash.is_some());
             if !upto.is_some_and(|upto| self.update_key(&key, generation, upto, is_final, moment)) {
                 let source = self.sources.get(&key);
@@ -390,7 +397,7 @@ impl Attributes {
             entry.stamp.life == generation && shown.is_none_or(|shown| shown <= entry.stamp)
         });
         if let Some(Held { entry, value, .. }) = valid {
-            let waits = entry.is_after_gap || entry.stamp.version > upto;
+            let waits = entry.is_after_gap && !skips_order(key, moment) || entry.stamp.version > upto;
             if !waits {
                 self.show(key, (!entry.is_tombstone).then(|| (*entry, value.clone())));
             } else if let Some(source) = self.sources.get_mut(key) {

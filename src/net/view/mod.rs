@@ -27,8 +27,8 @@ use smallvec::SmallVec;
 use self::map::Map;
 use self::member::ViewMember;
 use self::value::ViewValue;
-use crate::net::channels::view_feed::is_control;
 use crate::owners::{Candidate, Moves, Owner, Shards, choose};
+use crate::state::is_control;
 
 /// The attribute by which a member announces that it will leave. Any value counts.
 #[doc(hidden)]
@@ -121,6 +121,7 @@ impl View {
     }
 
     /// Whether the node was [ready](crate::net::Handle::is_ready). If not, shared keys may be absent or old, and members too.
+    /// A node that has ended is not ready.
     #[must_use]
     pub const fn is_ready(&self) -> bool {
         self.is_ready

@@ -131,11 +131,13 @@ impl Viewer {
     }
 
     fn latest(&self) -> View {
-        self.common.published.view().unwrap_or_else(|| {
+        let mut view = self.common.published.view().unwrap_or_else(|| {
             // If the system had no thread to give, a later call tries again.
             let _ = self.start();
             Mirror::members_only(&self.common.shared)
-        })
+        });
+        view.is_ready &= !self.common.shared.has_stopped();
+        view
     }
 
     /// Returns the views that show the keys with this prefix.

@@ -33,7 +33,9 @@ impl Node {
         self.handle_input(now, Input::Join(seeds))
     }
 
-    /// Leaves the cluster. [`Event::LeaveDone`](crate::Event::LeaveDone) reports that the other members know.
+    /// Leaves the cluster. The node first [hands its keys and rumors over](Node::hand_over), for at most 5 s, and takes no new
+    /// ones. If that fails, it reports [`Notice::HandoverFailed`](crate::Notice::HandoverFailed). Drive it until
+    /// [`Event::LeaveDone`](crate::Event::LeaveDone) reports that the other members know.
     ///
     /// # Errors
     /// [`Refusal::NotRunning`] if the node is leaving already or has left.

@@ -49,6 +49,13 @@ impl Node {
             .collect()
     }
 
+    /// Returns the process that has written the entry in a slot of [`Node::next_state_from`], if that is in a writer's log.
+    #[cfg(feature = "sim-hooks")]
+    pub(crate) fn writer_at(&self, slot: u32) -> Option<crate::BootId> {
+        let store = &self.states.store;
+        store.writer_of(store.stamp_of(EntrySlot::new(slot)).log()).map(|writer| writer.boot)
+    }
+
     #[cfg(feature = "sim-hooks")]
     pub(crate) fn watches_all_keys(&self) -> bool {
         self.states.listeners.watches.matches(&[])
@@ -119,10 +126,8 @@ impl Node {
     /// is [`SharedOp::Set`](crate::SharedOp::Set) and the merge rule is [`MergeRule::Conflict`] or
     /// [`MergeRule::Latest`].
     pub fn write_shared_with_ttl(&mut self, now: Instant, write: &SharedWrite<'_>, ttl: Span) -> Result<(), Refusal> {
-        self.set_now(now);
-        let done = write.apply(&mut self.states, &mut self.cx, &self.members, Some(ttl));
-        self.report_changes();
-        done
+        write.check_not_reserved()?;
+        self.write_any_shared(now, write, Some(ttl), false)
     }
 
     /// Adds a value to a key with the rule [`MergeRule::Conflict`] without replacing its present values, as a
@@ -137,8 +142,24 @@ impl Node {
         write: &SharedWrite<'_>,
         ttl: Option<Span>,
     ) -> Result<(), Refusal> {
+        write.check_not_reserved()?;
+        self.write_any_shared(now, write, ttl, true)
+    }
+
+    /// Writes a shared key, even a reserved one, which an export may have.
+    pub(crate) fn write_any_shared(
+        &mut self,
+        now: Instant,
+        write: &SharedWrite<'_>,
+        ttl: Option<Span>,
+        is_beside: bool,
+    ) -> Result<(), Refusal> {
         self.set_now(now);
-        let done = self.states.on_write_beside(&mut self.cx, &self.members, write, ttl);
+        let done = if is_beside {
+            self.states.on_write_beside(&mut self.cx, &self.members, write, ttl)
+        } else {
+            write.apply(&mut self.states, &mut self.cx, &self.members, ttl)
+        };
         self.report_changes();
         done
     }
@@ -162,9 +183,17 @@ impl Node {
         self.states.reader().shown_contributions(key)
     }
 
-    /// Returns the value of a shared key and its merge rule, or `None` if nothing is held of the key.
+    /// Returns the value of a shared key and its merge rule, or `None` if nothing is held of the key. A key in conflict reads
+    /// as in a view: as the value that was written last.
     #[must_use]
     pub fn shared<'a>(&'a self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
+        let (rule, value) = self.merged(key)?;
+        Some((rule, if value == SharedValue::Conflict { self.states.reader().value_of_conflict(key) } else { value }))
+    }
+
+    /// Like [`Node::shared`], but returns [`SharedValue::Conflict`] for a key in conflict.
+    #[must_use]
+    pub fn merged<'a>(&'a self, key: &'a [u8]) -> Option<(MergeRule, SharedValue<'a>)> {
         self.states.reader().shared(key)
     }
 

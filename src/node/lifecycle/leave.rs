@@ -5,6 +5,7 @@ use crate::bounded::MemberSlot;
 use crate::context::Timer;
 use crate::events::{Event, Notice};
 use crate::fences::Fences;
+use crate::life::Ending;
 use crate::life::handover::{Answers, Handing, Handover, KeyHandover};
 use crate::members::join::targets::{Answer, TargetKind};
 use crate::members::messages::keys_kept;
@@ -17,17 +18,17 @@ use crate::wire::Writer;
 
 /// The time between two checks whether the rumors are handed over.
 const CHECK_EVERY: Span = Span::millis(10);
+/// The longest handover of a node that is told to leave.
+const HANDOVER_MAX: Span = Span::secs(5);
 
 impl Node {
     /// Begins to make sure that other members hold all keys that this node holds, and the rumors that it has published.
-    /// Call this before [`Input::Leave`], or before the node ends without leaving, and drive the node while
+    /// [`Node::leave`] does that itself. Call this before the node ends without leaving, and drive the node while
     /// [`Node::handover`] returns [`Handover::Running`]. That takes at most the time `within`. The node stays a member.
     ///
     /// Shared and durable keys usually take two round trips, and at most two [`ack_ceiling`](crate::Config::ack_ceiling)s
     /// while nobody answers. Recent rumors take until they are sent and a member has confirmed them.
     /// With neither, the handover takes no time.
-    ///
-    /// [`Input::Leave`]: crate::Input::Leave
     pub fn hand_over(&mut self, now: Instant, within: Span) {
         self.set_now(now);
         self.states.continue_unsets(&mut self.cx, &self.members, &mut Budget::new(u32::MAX));
@@ -47,6 +48,12 @@ impl Node {
         }
         self.send_unsent_rumors();
         self.continue_rumor_handover();
+    }
+
+    /// Makes this node refuse writes, because its driver is about to hand over and to make it leave.
+    #[cfg(feature = "net")]
+    pub(crate) fn end_writes(&mut self) {
+        self.life().ending = Ending::ByDriver;
     }
 
     /// Returns the status of the last handover, or `None` if there was none.
@@ -156,8 +163,40 @@ impl Node {
         self.rumors.unsent_up_to(&self.cx, &self.members, self.rumors.last_own(), usize::MAX)
     }
 
-    /// Begins to leave the cluster. Unsent rumors get a last gossip round, ahead of the farewell.
+    /// Begins the last handover, after which the node leaves.
     pub(crate) fn on_leave(&mut self) -> Result<(), Refusal> {
+        if self.leaves_after_handover() {
+            return Err(Refusal::NotRunning);
+        }
+        if matches!(self.cx.phase(), Phase::Leaving | Phase::Left) {
+            return self.leave_at_once();
+        }
+        self.life().ending = Ending::AfterHandover;
+        self.hand_over(self.cx.now(), HANDOVER_MAX);
+        self.leave_if_handed_over();
+        Ok(())
+    }
+
+    pub(crate) fn leaves_after_handover(&self) -> bool {
+        self.cx.life.ending == Ending::AfterHandover
+    }
+
+    /// Leaves if the last handover has ended, and reports its failure. A node that is its whole cluster has nothing to report.
+    pub(crate) fn leave_if_handed_over(&mut self) {
+        if !self.leaves_after_handover() || self.handover() == Some(Handover::Running) {
+            return;
+        }
+        let is_alone = self.cx.phase() == Phase::Joined && self.members.roster.up_count() == 1;
+        let is_whole_cluster = is_alone && self.stranded().is_none();
+        if self.handover() == Some(Handover::Failed) && !is_whole_cluster {
+            self.cx.notify(Notice::HandoverFailed);
+        }
+        let _has_left_already = self.leave_at_once();
+    }
+
+    /// Begins to leave the cluster. Unsent rumors get a last gossip round, ahead of the farewell.
+    pub(crate) fn leave_at_once(&mut self) -> Result<(), Refusal> {
+        self.life().ending = Ending::No;
         self.states.continue_unsets(&mut self.cx, &self.members, &mut Budget::new(u32::MAX));
         self.send_unsent_rumors();
         self.with_fences(Fences::resign);

@@ -13,9 +13,6 @@ use crate::wire::{Hello, ReadyStatus, State};
 /// A node that has stalled asks a member only after this many hello intervals.
 const STALLED_PAUSE: u32 = 5;
 
-/// A store that is still full has all entries if it has refused none for this many settle times. Comparisons are less far apart.
-const FULL_AND_EQUAL_SETTLE_TIMES: u32 = 64;
-
 impl Node {
     /// Whether this node is a member that holds the replicated state of its cluster. Until then, it may lack shared keys, and
     /// refuses to write them. In a rolling restart, stop the next member only when this one is ready.
@@ -38,13 +35,17 @@ impl Node {
         self.cx.life.refused_at.is_some()
     }
 
-    /// Ends the lack of room once a member has shown the same keys, or no other member is left.
+    /// Ends the lack of room once the store has room again, and a member has shown the same keys or no other member is left.
     pub(crate) fn review_refusal(&mut self) {
         let Some(refused_at) = self.cx.life.refused_at else { return };
-        // A fingerprint omits young entries. Two full stores may agree, and lack the same ones.
-        let wait = if self.states.reader().has_spare_room(&self.cx) { 1 } else { FULL_AND_EQUAL_SETTLE_TIMES };
+        // Two full stores may agree, and lack the same entries. So only an agreement with room to spare counts.
+        if !self.states.reader().has_spare_room(&self.cx) {
+            self.life().refused_at = Some(self.cx.now());
+            return;
+        }
+        // A fingerprint omits young entries.
         let agreed_at = if self.members.roster.up_count() > 1 { self.states.sync.agreed_at() } else { self.cx.now() };
-        if agreed_at > refused_at + self.members.settle_time() * wait {
+        if agreed_at > refused_at + self.members.settle_time() {
             self.life().refused_at = None;
         }
     }

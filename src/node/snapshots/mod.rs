@@ -280,7 +280,7 @@ impl Node {
     }
 
     /// Makes a whole snapshot due at once, because the node is being stopped. A snapshot in progress is abandoned: do not
-    /// report its result. Call this after [`Node::hand_over`] and [`Node::leave`] have ended.
+    /// report its result. Call this after [`Node::leave`] has ended.
     pub fn request_last_snapshot(&mut self) {
         let Some(snapshots) = &mut self.snapshots else { return };
         (snapshots.stage, snapshots.base, snapshots.urgent_at) = (Stage::Idle, None, Instant::ZERO);

@@ -241,7 +241,7 @@ impl Node {
 
     fn end_in_other_cluster(&mut self, by: core::net::SocketAddr) {
         self.cx.emit(Event::JoinRefused { reason: JoinRefusal::ForeignFolder, by });
-        let is_leaving = self.on_leave().is_ok();
+        let is_leaving = self.leave_at_once().is_ok();
         debug_assert!(is_leaving, "the node was joining or a member");
     }
 }

@@ -29,6 +29,7 @@ use crate::members::Members;
 use crate::state::chains::Descent;
 use crate::state::chores::Chore;
 use crate::state::encoding::{Contribution, Removals};
+use crate::state::keys::reserved::is_vital;
 use crate::state::keys::write::{NewEntry, Room, WITH_WRITERS_EIGHTHS, full_refusal, no_log_refusal};
 use crate::state::repair::serve::WANTS_WINDOW;
 use crate::state::shared::values::is_set;
@@ -227,8 +228,9 @@ impl States {
     ) -> Result<(), Refusal> {
         let before = self.store.used_by_writes();
         loop {
+            let is_limited = room == Room::ToWrite && !is_vital(draft.key);
             let within_limits =
-                if room == Room::ToWrite { self.reader().room_to_write(cx, draft, replaced, before) } else { Ok(()) };
+                if is_limited { self.reader().room_to_write(cx, draft, replaced, before) } else { Ok(()) };
             let Err(full) = within_limits.and_then(|()| room_to_hold(&self.store, draft, replaced)) else {
                 return Ok(());
             };
@@ -250,7 +252,8 @@ impl States {
         let draft = entry.draft(1);
         // An overwrite frees a value, but no log. So process after process could fill the room for the entries of others.
         let is_unset = Contribution::read(entry.value).is_some_and(|new| new.head.absent);
-        let (is_limited, before) = (room == Room::ToWrite && !is_unset, self.store.used_by_writes());
+        let (is_limited, before) =
+            (room == Room::ToWrite && !is_unset && !is_vital(entry.key), self.store.used_by_writes());
         let bytes = HEADER_KEY.len() + HEADER_LEN + draft.text_len();
         let has_paid =
             |used: Used| used.entries + ENTRIES_OF_NEW_LOG <= before.entries && used.bytes + bytes <= before.bytes;
@@ -265,6 +268,7 @@ impl States {
         }
         self.release_old_logs(cx, members);
         let exceeds_limit = room == Room::ToWrite
+            && !is_vital(entry.key)
             && self.store.log_count() as usize >= Store::own_logs_max(&cx.params.limits)
             && !self.reader().overwrites_value(&draft);
         // An empty log of another process gives way, even if that process is up.
@@ -303,13 +307,14 @@ impl States {
         true
     }
 
-    /// Whether a received entry fits, and leaves the reserve free. A snapshot may have used the reserve.
+    /// Whether a received entry fits, and leaves the reserve free. A snapshot may have used the reserve, and a vital key may.
     fn has_room_to_receive(&self, cx: &Context, draft: &Draft<'_>, replaced: &Replaced) -> bool {
         let (store, reserve) = (&self.store, Store::reserve(&cx.params.limits));
         let grown = draft.text_len().saturating_sub(stored_len_of(store, replaced));
         let entries = if replaced.is_empty() { reserve.entries + 1 } else { 0 };
         let leaves_reserve = store.has_room_for(entries, if grown > 0 { reserve.bytes + grown } else { 0 });
-        room_to_hold(store, draft, replaced).is_ok() && (leaves_reserve || self.first_copy.is_restoring())
+        room_to_hold(store, draft, replaced).is_ok()
+            && (leaves_reserve || self.first_copy.is_restoring() || is_vital(draft.key))
     }
 
     /// Frees a little room at once. Removes entries of hidden logs, or else forgets older tombstones, except for those

@@ -6,7 +6,8 @@ use crate::members::Members;
 use crate::state::chores::Chore;
 use crate::state::repair::missing_versions::Gaps;
 use crate::state::shared::cleaning::Returns;
-use crate::state::store::{Budget, Entry, EntryStage, LogKind, Store};
+use crate::state::spread::store_entries::fetch_unseen_targets;
+use crate::state::store::{Born, Budget, Entry, EntryStage, LogKind, Store};
 use crate::state::{Reader, States};
 use crate::types::{Instant, Span};
 
@@ -32,12 +33,17 @@ impl Scrub {
 impl Reader<'_> {
     /// Returns the time at which an entry begins to seem expired or is removed, but no time in the past.
     pub(crate) fn ends_at(self, cx: &Context, slot: EntrySlot, entry: &Entry) -> Option<Instant> {
-        let lifetime = lifetime(self.store, cx, slot, entry)?;
+        let lifetime = lifetime(self.store, cx, slot, entry).filter(|_| !self.outlasts_expiry(slot))?;
         let end = match self.estimates.certain_end(slot, lifetime) {
             Some(certain) if self.estimates.seems_expired(slot) => certain,
             Some(_) | None => entry.born.at_age(lifetime),
         };
         Some(end.max(cx.now()))
+    }
+
+    /// Whether an entry has expired, and stays hidden until a value arrives that it has overwritten.
+    fn outlasts_expiry(self, slot: EntrySlot) -> bool {
+        self.estimates.seems_expired(slot) && self.awaits_target(slot)
     }
 
     /// Whether the true age of an entry may be below its lifetime, whatever its
@@ -65,7 +71,8 @@ impl States {
             EntryStage::Free | EntryStage::Superseded => return,
         };
         let end = self.reader().ends_at(cx, slot, &entry);
-        let next_check = self.store.is_after_gap(cx.me.id, slot).then(|| now + settle);
+        let is_polled = self.store.is_after_gap(cx.me.id, slot) || self.reader().outlasts_expiry(slot);
+        let next_check = is_polled.then(|| now + settle);
         match settling.into_iter().chain(end).chain(next_check).min() {
             Some(due) => {
                 debug_assert!(now <= due, "a step that is due was taken before");
@@ -79,14 +86,26 @@ impl States {
         self.jobs.arm(cx, self.deadlines.first());
     }
 
-    /// Hides an entry whose estimated age has reached its end.
-    fn hide_as_expired(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) {
+    /// Lets an overwrite expire now, because it has ended at another member. It stays, since it awaits a target.
+    pub(crate) fn expire_early(&mut self, cx: &mut Context, slot: EntrySlot) {
+        let (now, ttl) = (cx.now(), self.store.ttl(slot).unwrap_or(Span::ZERO));
+        if self.store.get(slot).born.age(now) < ttl {
+            self.store.set_born(slot, Born::ago(now, ttl));
+            self.store.track_age(slot);
+        }
+        self.hide_as_expired(cx, slot);
+        self.estimates.note_certain(slot);
+        self.deadlines.set(now, slot, now);
+        self.jobs.arm(cx, self.deadlines.first());
+    }
+
+    /// Hides an entry that has reached its end, but has to stay.
+    fn hide_as_expired(&mut self, cx: &mut Context, slot: EntrySlot) {
         if !self.store.get(slot).is_tombstone() {
             self.emit_changed(cx, slot, true);
         }
         self.estimates.set_seems_expired(&mut self.store, slot, true);
         self.store.mark_changed(slot);
-        self.settle_or_schedule(cx, members, slot);
     }
 
     /// Handles the entries whose deadline has come: settles, removes or checks them, and releases
@@ -116,8 +135,9 @@ impl States {
                     if !self.store.still_holds(slot, &entry) {
                         continue;
                     }
-                    if self.reader().may_have_time_left(cx, slot, &entry) {
-                        self.hide_as_expired(cx, members, slot);
+                    if self.reader().may_have_time_left(cx, slot, &entry) || self.reader().awaits_target(slot) {
+                        self.hide_as_expired(cx, slot);
+                        self.settle_or_schedule(cx, members, slot);
                     } else {
                         self.end_entry(cx, slot, &entry);
                     }
@@ -127,6 +147,10 @@ impl States {
                 {
                     self.emit_changed(cx, slot, true);
                     self.drop_entry(now, slot);
+                }
+                EntryStage::Settling | EntryStage::Settled if self.reader().outlasts_expiry(slot) => {
+                    fetch_unseen_targets(&self.store, &mut self.gaps, slot);
+                    self.settle_or_schedule(cx, members, slot);
                 }
                 EntryStage::Settling | EntryStage::Settled => {
                     if !self.durable_attributes(cx, members).defend_attribute(slot)

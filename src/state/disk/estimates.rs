@@ -158,7 +158,13 @@ impl Estimates {
         self.estimated.contains(slot)
     }
 
-    /// Whether an entry has reached its end by an estimate, and is hidden.
+    /// Notes that the age of an entry is no estimate.
+    pub fn note_certain(&mut self, slot: EntrySlot) {
+        self.estimated.remove(slot);
+    }
+
+    /// Whether an entry is hidden, because it has reached its end by an estimate, or has expired and
+    /// [awaits a target](crate::state::Reader::awaits_target).
     pub fn seems_expired(&self, slot: EntrySlot) -> bool {
         self.seeming_expired.contains(slot)
     }
@@ -410,7 +416,7 @@ impl States {
             let Some((slot, age_ms)) = held.zip(entry.age_ms) else { continue };
             if self.estimates.is_estimated(slot) && self.store.get(slot).check == entry.draft.check {
                 let (ours, theirs) = (self.store.get(slot).born.age(now), Span::millis(age_ms.into()) + transit);
-                // A member sends an expired entry only if its own age is an estimate, perhaps the one of this node.
+                // A member sends an expired entry if its own age is an estimate, perhaps the one of this node.
                 if !is_expired(cx, &entry.draft, theirs) {
                     let age = self.estimates.merge(slot, sender.boot, ours, theirs);
                     self.set_age(cx, members, slot, age);

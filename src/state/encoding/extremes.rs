@@ -5,8 +5,11 @@
 //! and so keeps each value that no later one has reached. A step has 6 bytes with the version at which the value before it
 //! was last written, then one byte of length, and its value.
 
+use core::cmp::Ordering;
+
 use arrayvec::ArrayVec;
 
+use super::Decimal;
 use crate::types::MergeRule;
 
 impl MergeRule {
@@ -16,33 +19,22 @@ impl MergeRule {
     }
 
     /// Whether writing `new` changes a key with this rule and the value `held`. Always `false` unless the rule is
-    /// [`MergeRule::Max`] or [`MergeRule::Min`]. Two numbers are compared numerically, other values bytewise, and a
-    /// number is greater than any other value.
+    /// [`MergeRule::Max`] or [`MergeRule::Min`]. Two decimal numbers are compared by their exact values, and other values
+    /// and ties bytewise. With both rules, a number wins against any other value. So this is a total order.
     #[must_use]
     pub fn prefers(self, new: &[u8], held: &[u8]) -> bool {
-        match self {
-            Self::Max => greater(new, held),
-            Self::Min => greater(held, new),
-            Self::Conflict | Self::Latest | Self::Counter | Self::Set => false,
+        let wanted = match self {
+            Self::Max => Ordering::Greater,
+            Self::Min => Ordering::Less,
+            Self::Conflict | Self::Latest | Self::Counter | Self::Set => return false,
+        };
+        match (Decimal::parse(new), Decimal::parse(held)) {
+            (Some(number), Some(other)) => number.compare(other).then_with(|| new.cmp(held)) == wanted,
+            (Some(_), None) => true,
+            (None, Some(_)) => false,
+            (None, None) => new.cmp(held) == wanted,
         }
     }
-}
-
-/// Whether `a` is greater than `b`. Two numbers are compared as numbers, and other values as bytes. Numbers are greater
-/// than everything else, so this is a total order.
-#[must_use]
-pub fn greater(a: &[u8], b: &[u8]) -> bool {
-    match (finite_number(a), finite_number(b)) {
-        (Some(x), Some(y)) => x.total_cmp(&y).then_with(|| a.cmp(b)).is_gt(),
-        (Some(_), None) => true,
-        (None, Some(_)) => false,
-        (None, None) => a > b,
-    }
-}
-
-fn finite_number(bytes: &[u8]) -> Option<f64> {
-    let number = core::str::from_utf8(bytes).ok()?.trim().parse::<f64>().ok()?;
-    number.is_finite().then_some(number)
 }
 
 const VERSION: usize = 6;
@@ -110,13 +102,15 @@ mod tests {
 
     #[test]
     fn the_order_is_numeric_and_total() {
-        assert!(greater(b"10", b"9") && greater(b"-1", b"-2") && greater(b"1.5", b"1"));
-        assert!(greater(b"b", b"a") && greater(b"0", b"zzz") && !greater(b"zzz", b"0"));
-        // Of two spellings of the same number, one is greater. All nodes agree on which one.
-        assert!(greater(b"1.0", b"1") != greater(b"1", b"1.0"));
+        let (max, min) = (MergeRule::Max, MergeRule::Min);
+        assert!(max.prefers(b"10", b"9") && max.prefers(b"b", b"a") && max.prefers(b"0", b"zzz"));
+        assert!(min.prefers(b"9", b"10") && min.prefers(b"a", b"b") && min.prefers(b"0", b""));
+        // Of two spellings of the same number, one wins. All nodes agree on which one.
         let all: [&[u8]; 8] = [b"", b"1", b"1.0", b"2", b"nan", b"inf", b"x", b"\xff"];
         for (a, b) in all.iter().flat_map(|a| all.iter().map(move |b| (*a, *b))) {
-            assert_eq!(a == b, !greater(a, b) && !greater(b, a));
+            for rule in [max, min] {
+                assert_eq!(u8::from(rule.prefers(a, b)) + u8::from(rule.prefers(b, a)), u8::from(a != b));
+            }
         }
     }
 

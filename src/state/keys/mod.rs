@@ -3,6 +3,7 @@
 #[cfg(feature = "net")]
 pub(super) mod changed;
 pub(crate) mod read;
+pub(super) mod reserved;
 pub(crate) mod watch;
 pub(crate) mod write;
 #[cfg(feature = "net")]

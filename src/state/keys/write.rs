@@ -14,6 +14,7 @@
 use super::watch::Watches;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::Context;
+use crate::life::Ending;
 use crate::members::{LOCAL_SLOT, Members};
 use crate::state::States;
 use crate::state::chores::Chore;
@@ -94,12 +95,12 @@ pub(crate) fn check_key(key: &[u8]) -> Result<(), Refusal> {
     }
 }
 
-/// Checks that this node is a member. Only members write.
-pub(crate) const fn check_phase(cx: &Context) -> Result<(), Refusal> {
+/// Checks that this node is a member. Only members write, and only until their last handover.
+pub(crate) fn check_phase(cx: &Context) -> Result<(), Refusal> {
     match cx.phase() {
-        Phase::Joined => Ok(()),
+        Phase::Joined if matches!(cx.life.ending, Ending::No) => Ok(()),
         Phase::Idle | Phase::Joining => Err(Refusal::NotJoined),
-        Phase::Leaving | Phase::Left => Err(Refusal::NotRunning),
+        Phase::Joined | Phase::Leaving | Phase::Left => Err(Refusal::NotRunning),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Writes several attributes at once: all of them, or none if one is refused.
 
+use super::reserved::is_vital;
 use super::write::{
     COMMIT_KEY, MARKER_KEY, NewEntry, Room, WITH_WRITERS_EIGHTHS, check_key, check_phase, full_refusal, plain,
 };
@@ -140,7 +141,7 @@ impl WriteAll {
                     let entry = NewEntry { key, value: value.unwrap_or(&[]), nature, ttl: None };
                     match states.append(cx, members, log, entry, Room::ToHold) {
                         Ok(()) | Err(Refusal::NoSuchKey) => {}
-                        // The room is reserved, so only the versions can have run out.
+                        // The room is reserved, so only the versions or the reserve can have run out.
                         Err(refusal) => return Err(refusal),
                     }
                     if states.durable_attributes(cx, members).unset_durable(key, Class::Urgent)? {
@@ -155,7 +156,7 @@ impl WriteAll {
 }
 
 impl Need {
-    /// Adds the room that a change needs, or subtracts it.
+    /// Adds the room that a change needs, or subtracts it. A vital key takes from the reserve.
     fn apply(
         &mut self,
         store: &Store,
@@ -164,7 +165,7 @@ impl Need {
         apply: fn(usize, usize) -> usize,
     ) {
         let held = store.find(cx.me.id, key).map(|slot| store.stored_len(slot));
-        if held.is_some() || value.is_some() {
+        if (held.is_some() || value.is_some()) && !is_vital(key) {
             let (before, after) = (held.unwrap_or(0), key.len() + value.map_or(0, <[u8]>::len));
             self.new_keys = apply(self.new_keys, held.is_none().into());
             self.grown = apply(self.grown, after.saturating_sub(before));

@@ -4,6 +4,10 @@
 //! This needs no agreement: the log stays, and its floor shows a returning member that the contribution is gone. A
 //! running writer removes its value by a tombstone. Otherwise each member drops it locally, when the superseding
 //! contribution reaches a fixed age.
+//!
+//! # Expiry
+//! A value that expires takes those along that it has overwritten. If one of them has not arrived yet, the expired value stays,
+//! hidden, and travels on. A member that has such a value stores the expired one to learn that.
 
 use arrayvec::ArrayVec;
 
@@ -17,8 +21,8 @@ use crate::state::chains::Descent;
 use crate::state::encoding::{Contribution, ContributionHead, ContributionWriter};
 use crate::state::store::{Budget, EntryStage, FEW, Shape, Stamp};
 use crate::state::{Reader, States};
-use crate::types::{Class, Instant, MergeRule, NodeId, Span};
-use crate::wire::State;
+use crate::types::{Instant, MergeRule, Span};
+use crate::wire::{Draft, State};
 
 /// If a running writer's entry is overwritten, members wait this many settle times for the writer to replace it by a
 /// tombstone. If none comes, the writer no longer writes that log.
@@ -111,17 +115,33 @@ impl<'a> Reader<'a> {
             by.head.rule == MergeRule::Latest && !self.is_superseded(&by) && !self.estimates.seems_expired(expired);
         let may_go = |_, shape: Shape| wins_by_time && (shape.has_value() || !shape.is_in_totals());
         let earlier = self.earlier_than(by, may_go).inspect(|_| budget.spend(1));
-        let stays = |held: &Held<'_>| goes_alone(held) || keeps_targets && by.supersedes(&held.stamp);
+        let is_hidden_namer =
+            |held: &Held<'_>| self.estimates.seems_expired(held.slot) && self.awaits_target(held.slot);
+        let stays =
+            |held: &Held<'_>| goes_alone(held) || is_hidden_namer(held) || keeps_targets && by.supersedes(&held.stamp);
         self.targets_of(by).chain(earlier).find(|held| !stays(held)).map(|held| held.slot)
     }
 
-    /// Returns the writes that only `expired` overwrites, and that have not arrived here. With `is_own`, also those that have.
-    fn targets_to_retract(self, expired: Held<'a>, is_own: bool) -> impl Iterator<Item = Stamp> + 'a {
-        let key = expired.key;
-        expired
-            .named_stamps()
-            .filter(move |write| self.is_unseen(write) || is_own && self.holds_write(key, write))
-            .filter(move |write| self.superseders(key, *write).all(|other| other.slot == expired.slot))
+    /// Whether a contribution with a time to live overwrites a write for which `is_open` holds, and no other entry does.
+    fn is_sole_namer(self, stamp: Stamp, draft: &Draft<'_>, is_open: impl Fn(&Stamp) -> bool) -> bool {
+        if !draft.nature.shared || draft.ttl_ms == 0 {
+            return false;
+        }
+        let is_sole = |write: &Stamp| self.superseders(draft.key, *write).all(|other| other.stamp == stamp);
+        Contribution::read(draft.value).is_some_and(|new| new.named_stamps().any(|it| is_open(&it) && is_sole(&it)))
+    }
+
+    /// Whether a write that has expired is still needed here, because a value that it has overwritten would count without it, now
+    /// or on arrival. No floor ends such a write.
+    pub(crate) fn is_needed_overwrite(self, stamp: Stamp, draft: &Draft<'_>) -> bool {
+        self.is_sole_namer(stamp, draft, |write| self.is_unseen(write) || self.holds_write(draft.key, write))
+    }
+
+    /// Whether an entry must outlast its time to live, because a value that it has overwritten is still to arrive.
+    pub(crate) fn awaits_target(self, slot: EntrySlot) -> bool {
+        self.store.get(slot).has_ttl()
+            && self.held_at(slot).is_some()
+            && self.is_sole_namer(self.store.stamp_of(slot), &self.store.draft(slot), |write| self.is_unseen(write))
     }
 
     /// Returns the entries in the wanted lists of a key whose time is before that of `held`.
@@ -278,7 +298,7 @@ impl States {
     }
 
     /// Removes the entries that an expired entry of a shared key had overwritten, so that they do not become valid
-    /// again. Returns `false` if the budget ends before they do.
+    /// again. Its writer replaces it by a retraction of these instead. Returns `false` if the budget ends before they do.
     pub(crate) fn remove_replaced_by_expired(
         &mut self,
         cx: &mut Context,
@@ -287,7 +307,10 @@ impl States {
         budget: &mut Budget,
     ) -> bool {
         let entry = *self.store.get(expired);
-        let owes_retraction = !self.retract_targets(cx, members, expired);
+        // The write may have reached nobody, and a survey must not count its absence as its effect.
+        let stamp = self.store.stamp_of(expired);
+        let owes_retraction = self.writers.is_writable(&self.store, stamp.log())
+            && self.reader().is_needed_overwrite(stamp, &self.store.draft(expired));
         let mut has_progress = false;
         while self.store.still_holds(expired, &entry) {
             let Some(slot) = self.reader().replaced_by_expired(expired, owes_retraction, budget) else { break };
@@ -314,33 +337,6 @@ impl States {
         true
     }
 
-    /// Lists in a new entry the writes that an expired one has overwritten, where its end alone could bring them back:
-    ///
-    /// - The writer lists all that may still count, since the expired entry may never have reached another member.
-    /// - The reachable member with the lowest id lists those that have not arrived there, in case the writer is gone.
-    ///
-    /// Returns `false` if this node is the writer, and cannot add the entry.
-    fn retract_targets(&mut self, cx: &mut Context, members: &Members, expired: EntrySlot) -> bool {
-        let Some(held) = self.reader().held_at(expired) else { return true };
-        let is_own = self.writers.is_writable(&self.store, held.stamp.log());
-        let has_targets = self.reader().targets_to_retract(held, is_own).next().is_some();
-        if !has_targets || !(is_own || cx.is_member() && has_lowest_id(members)) {
-            return true;
-        }
-        let (key, stamp) = (Key::of_entry(held.key), held.stamp);
-        let name_targets = |states: &Self, writer: &mut ContributionWriter<'_>| {
-            let keys = states.reader();
-            let mut targets = keys.held_at(expired).into_iter().flat_map(|held| keys.targets_to_retract(held, is_own));
-            targets.all(|stamp| writer.add_stamp(stamp).is_some())
-        };
-        match cx.is_member().then(|| self.retract(cx, members, key.as_bytes(), Class::Normal, name_targets)) {
-            Some(Ok(retraction)) => self.note_overwrite(stamp, retraction),
-            Some(Err(_)) | None if is_own => return false,
-            Some(Err(_)) | None => cx.counters.state_refused += 1,
-        }
-        true
-    }
-
     /// Replaces a contribution of this process by a tombstone. Returns whether that was possible.
     fn remove_own_contribution(&mut self, cx: &mut Context, members: &Members, slot: EntrySlot) -> bool {
         let key = Key::of_entry(self.store.key(slot));
@@ -349,7 +345,7 @@ impl States {
 }
 
 /// Replaces an expired write of this process by a retraction of its targets. That needs neither room nor a new log,
-/// which a node lacks while it is full or joins again.
+/// which a node lacks while it is full or joins again. The next write of the key takes the targets over.
 fn retract_in_place(states: &mut States, cx: &mut Context, members: &Members, expired: EntrySlot) {
     let (mut scratch, keys) = (states.take_scratch(), states.reader());
     let encoded = keys.held_at(expired).and_then(|held| {
@@ -359,6 +355,7 @@ fn retract_in_place(states: &mut States, cx: &mut Context, members: &Members, ex
         Some((Key::of_entry(held.key), writer.len()))
     });
     if let Some((key, len)) = encoded {
+        states.emit_changed(cx, expired, true);
         states.cleaner(cx, members).rewrite_own(expired, key.as_bytes(), Some(&scratch[..len]));
     }
     states.scratch = scratch;
@@ -376,9 +373,4 @@ fn may_be_cut_off(cx: &Context, members: &Members, age: Span) -> bool {
     let is_unchecked = is_restored && (!cx.life.has_caught_up() || cx.uptime() < patience);
     // The checkpoint of the other side arrives only some time after the partition has healed.
     is_unheard || may_learn_it || is_unchecked || cx.life.stranding.was_in_minority(now, patience)
-}
-
-/// Whether this node has the lowest id of the members that it reaches.
-fn has_lowest_id(Members { table, zones, .. }: &Members) -> bool {
-    zones.ring().first_from(table, NodeId::from_u64(0), zones.reachable_groups(), |_| true) == Some(LOCAL_SLOT)
 }

@@ -240,7 +240,7 @@ impl Reader<'_> {
 
 impl States {
     /// Writes a *retraction* to the log of unsets: an entry that only overwrites other writes. `name` lists these writes, and
-    /// returns `false` if none of them fits. Returns the stamp of the retraction.
+    /// returns `false` if none of them fits.
     pub(super) fn retract(
         &mut self,
         cx: &mut Context,
@@ -248,7 +248,7 @@ impl States {
         key: &[u8],
         class: Class,
         name: impl FnOnce(&Self, &mut ContributionWriter<'_>) -> bool,
-    ) -> Result<Stamp, Refusal> {
+    ) -> Result<(), Refusal> {
         let head = ContributionHead { absent: true, retracts: true, ..ContributionHead::of_value(MergeRule::Counter) };
         let mut scratch = self.take_scratch();
         let max = value_len_max(cx, key);
@@ -260,7 +260,7 @@ impl States {
             let entry = NewEntry { key, value: &scratch[..len], nature, ttl: None };
             self.write_to_log(cx, members, log, entry, Room::ToWrite)?;
             self.writers.keep_log_open(&self.store, log, key, true);
-            Ok(log.at(self.reader().watermark(log.owner, log.generation)))
+            Ok(())
         });
         self.scratch = scratch;
         written

@@ -4,16 +4,17 @@
 //! search for a few contributions asks the store's index. A read of all sorts a batch of them by log, and looks up each
 //! [target](super) in it by binary search.
 
+use core::fmt::Write;
 use core::ops::Deref;
 
-use arrayvec::ArrayVec;
+use arrayvec::{ArrayString, ArrayVec};
 
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
 use crate::state::Reader;
 use crate::state::encoding::extremes::{Step, steps_in};
-use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of, greater};
+use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of};
 use crate::state::store::{Exclusion, FEW, LogId, LogKind, Mention, Rules, Shape, Stamp};
 use crate::types::MergeRule;
 use crate::wire::shared_hash;
@@ -51,7 +52,7 @@ pub enum SharedValue<'a> {
     Number(i64),
     /// A set. [`Node::shared_elements`](crate::Node::shared_elements) returns its elements.
     Set,
-    /// Concurrent writes that no other write has replaced.
+    /// Concurrent writes that no other write has replaced. Only [`Node::merged`](crate::Node::merged) reports this, and
     /// [`Node::shared_contributions`](crate::Node::shared_contributions) returns them.
     Conflict,
 }
@@ -166,7 +167,7 @@ pub(crate) fn is_conflicting_unset(unset: &Stamp) -> bool {
 
 /// Returns the greater of two values for [`MergeRule::Max`], the smaller one for [`MergeRule::Min`], and otherwise `a`.
 pub(crate) fn extreme<'a>(rule: MergeRule, a: &'a [u8], b: &'a [u8]) -> &'a [u8] {
-    if rule == MergeRule::Max && greater(b, a) || rule == MergeRule::Min && greater(a, b) { b } else { a }
+    if rule.prefers(b, a) { b } else { a }
 }
 
 impl<'a> Reader<'a> {
@@ -413,6 +414,35 @@ impl<'a> Reader<'a> {
                 self.merge(self.adopting_rule(key), all)
             }
         }
+    }
+
+    /// Returns the value as which a conflict reads, as in a view: the last one by its millisecond, and then by its bytes. If
+    /// none has a time, the greatest one, where a counter stands for its digits and a set for its least element.
+    pub(crate) fn value_of_conflict(self, key: &'a [u8]) -> SharedValue<'a> {
+        let (mut last, mut sum, mut has_set) = (None, None, false);
+        for held in self.counting(key).filter(|held| !held.head.absent) {
+            match held.head.rule {
+                MergeRule::Counter => *sum.get_or_insert(0) += self.counted_amount(&held),
+                MergeRule::Set => has_set = true,
+                MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min => {
+                    last = last.max(Some((held.head.clock >> LOGICAL_BITS, held.content)));
+                }
+            }
+        }
+        if let Some((1.., value)) = last {
+            return SharedValue::Bytes(value);
+        }
+        let (sum, mut digits) = (sum.map(clamped), ArrayString::<20>::new());
+        if let Some(sum) = sum {
+            write!(digits, "{sum}").expect("64 bits have at most 20 characters");
+        }
+        let least = || self.elements(key).map(|found| found.element).min().unwrap_or_default();
+        let candidates = [
+            last.map(|(_, value)| (value, SharedValue::Bytes(value))),
+            sum.map(|sum| (digits.as_bytes(), SharedValue::Number(sum))),
+            has_set.then(|| (least(), SharedValue::Set)),
+        ];
+        candidates.into_iter().flatten().max_by_key(|(text, _)| *text).map_or(SharedValue::Absent, |(_, value)| value)
     }
 
     /// Merges entries. Those that leave their rule open get the rule `adopting`, if there is one.

@@ -9,7 +9,7 @@ use crate::members::Members;
 use crate::state::chains::Descent;
 use crate::state::encoding::extremes::{encode_steps, steps_with};
 use crate::state::encoding::{
-    ContributionHead, ContributionWriter, Dot, LOGICAL_BITS, SET_GROWTH, counter_content, element_len_max,
+    ContributionHead, ContributionWriter, Decimal, Dot, LOGICAL_BITS, SET_GROWTH, counter_content, element_len_max,
 };
 use crate::state::keys::write::{NewEntry, Room, check_key, check_phase, value_len_max};
 use crate::state::store::{FEW, LogId, Rules, Shape, Stamp, Time};
@@ -35,6 +35,8 @@ pub(super) struct Encoded {
     is_whole: bool,
     /// `false` if the entry may lack a [chain](crate::state::chains) that its predecessor lists.
     has_chains: bool,
+    /// Whether it replaces values by its time alone, because it has no room for any name.
+    lacks_names: bool,
 }
 
 /// Returns the refusal of a write whose entry of at most `max` bytes has no room for this many stamps.
@@ -85,6 +87,15 @@ impl<'a> Reader<'a> {
             SharedOp::Insert(_) | SharedOp::Remove(_) => rule == MergeRule::Set,
         };
         if fits && write.rule.is_none_or(|asked| asked == rule) { Ok(rule) } else { Err(Refusal::OtherRule { rule }) }
+    }
+
+    /// Refuses to compare a value that is no number with the number of a maximum or a minimum. It would never count.
+    fn check_comparable(self, write: &SharedWrite<'_>, rule: MergeRule) -> Result<(), Refusal> {
+        let (SharedOp::Set(value), MergeRule::Max | MergeRule::Min) = (write.op, rule) else { return Ok(()) };
+        let is_number = |bytes: &[u8]| Decimal::parse(bytes).is_some();
+        let has_number =
+            || self.each_counting(write.key, Shape::has_value).take(FEW).any(|held| is_number(held.content));
+        if !is_number(value) && has_number() { Err(Refusal::NotANumber) } else { Ok(()) }
     }
 
     /// Encodes a log's next entry for a shared key into `buf`. Returns `None` if the write needs none.
@@ -147,7 +158,7 @@ impl<'a> Reader<'a> {
             if !self.name_former_targets(log, key, &mut writer) {
                 return Err(too_long(1));
             }
-            return Ok(Some(Encoded { len: writer.len(), is_whole, has_chains: false }));
+            return Ok(Some(Encoded { len: writer.len(), is_whole, has_chains: false, lacks_names: false }));
         }
         let overwritten = self.name_overwritten(members, log, key, &head, &mut writer);
         // A value with the rule `Conflict` replaces others only by their names.
@@ -156,7 +167,12 @@ impl<'a> Reader<'a> {
         if needs_names && has_no_name {
             return Err(too_long(1));
         }
-        Ok(Some(Encoded { len: writer.len(), is_whole: overwritten.is_whole, has_chains: overwritten.has_chains }))
+        Ok(Some(Encoded {
+            len: writer.len(),
+            is_whole: overwritten.is_whole,
+            has_chains: overwritten.has_chains,
+            lacks_names: has_no_name,
+        }))
     }
 
     /// Returns the time of a write by a hybrid logical clock (Kulkarni et al. 2014). It is later than the times of all
@@ -235,6 +251,7 @@ impl States {
         check_key(write.key)?;
         check_writer(cx, members, write.op)?;
         let rule = self.reader().rule_for(write)?;
+        self.reader().check_comparable(write, rule)?;
         // Only a write that sets a value can expire, and only with the rules `Conflict` and `Latest`. With the other
         // rules, the writer's later entries include this one's content, and would keep it after its time to live.
         if ttl.is_some() && !(rule.replaces() && matches!(write.op, SharedOp::Set(_))) {
@@ -308,7 +325,7 @@ impl States {
             let max = ContributionWriter::content_len_max(buf.len(), 0);
             let writer =
                 ContributionWriter::with(&head, buf, value).ok_or(Refusal::ValueTooLong { got: value.len(), max })?;
-            Ok(Some(Encoded { len: writer.len(), is_whole: true, has_chains: false }))
+            Ok(Some(Encoded { len: writer.len(), is_whole: true, has_chains: false, lacks_names: false }))
         })
         .map(|_| ())
     }
@@ -352,7 +369,11 @@ impl States {
         let room = value_len_max(cx, write.key);
         let encoded = encode(self, cx, &mut scratch[..room]);
         let result = encoded.and_then(|encoded| {
-            let Some(Encoded { len, is_whole, has_chains }) = encoded else { return Ok(true) };
+            let Some(Encoded { len, is_whole, has_chains, lacks_names }) = encoded else { return Ok(true) };
+            // Its time ends with it, so the former values could return.
+            if lacks_names && ttl.is_some() {
+                return Err(too_long(write.op, room, 1));
+            }
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
                 Unsets::make_room(self, cx, members, log, write.key, &scratch[..len])?;
             }

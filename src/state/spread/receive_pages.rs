@@ -353,13 +353,14 @@ impl States {
         let (is_timed, is_expired) = (draft.ttl_ms > 0 || draft.nature.removed, is_expired(cx, draft, age));
         let is_estimate =
             is_timed && draft.nature.durable && self.may_be_estimate(cx, members, source.sender.boot, age);
-        if is_expired && !is_estimate {
+        let id = self.store.log(log).id();
+        let is_needed = is_expired && self.reader().is_needed_overwrite(id.at(draft.version), draft);
+        if is_expired && !is_estimate && !is_needed {
             // The entry has still ended the earlier value of its attribute.
             let ended = if draft.nature.shared { None } else { replaced_by(&self.store, log, draft) };
             ended.into_iter().flatten().for_each(|slot| self.drop_omitted(cx, slot));
             return EntryResult::Old;
         }
-        let id = self.store.log(log).id();
         if let Some(result) = refused_by_checkpoint(&self.store, &self.installed, cx, id, draft) {
             return result;
         }
@@ -376,7 +377,7 @@ impl States {
         }
         let Some(replaced) = replaced_by(&self.store, log, draft) else { return EntryResult::Old };
         let has_ended = replaced.is_empty() && same_version.is_none() && is_gone(self.store.log(log), draft);
-        if has_ended && !self.reader().is_needed_unset_in(id, draft) {
+        if has_ended && !is_needed && !self.reader().is_needed_unset_in(id, draft) {
             return EntryResult::Old;
         }
         if draft.nature.shared && !self.prepare_shared_entry(cx, log, draft, &replaced) {
@@ -393,7 +394,9 @@ impl States {
         }
         if is_estimate {
             self.estimates.mark(now, slot);
-            self.estimates.set_seems_expired(&mut self.store, slot, is_expired);
+        }
+        if is_expired {
+            self.estimates.set_seems_expired(&mut self.store, slot, true);
         }
         // If this process has the log open, another one writes it too. Finish it, so that no version is used twice.
         self.store.log_mut(log).is_writable &= has_ended;

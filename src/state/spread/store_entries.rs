@@ -25,9 +25,9 @@ const SENDS_OF_OLD_ENTRIES: u32 = 2;
 /// to a shared key can replace several contributions from earlier generations of its writer.
 pub(crate) type Replaced = ArrayVec<EntrySlot, GOING_MAX>;
 
-/// Asks for the versions that an unset names and this node lacks. They may have left no entry, so that no comparison finds
+/// Asks for the versions that an unset or an expired value names and this node lacks. They may have left no entry, so that no comparison finds
 /// the gap, and the unset would wait for them for good.
-fn fetch_unseen_targets(store: &Store, gaps: &mut Gaps, unset: EntrySlot) {
+pub(crate) fn fetch_unseen_targets(store: &Store, gaps: &mut Gaps, unset: EntrySlot) {
     for named in Contribution::read(store.value(unset)).iter().flat_map(Contribution::named_stamps) {
         let Some(log) = store.find_log(named.owner, named.life) else { continue };
         let (id, complete) = (named.log(), store.log(log).complete);
@@ -225,12 +225,15 @@ impl States {
     }
 
     /// Removes an entry that a page of its log shows to be gone, and reports that. Leaves it to a chore if a long
-    /// [chain](crate::state::chains) has to go first. An unset stays until its effect shows here, unless it
+    /// [chain](crate::state::chains) has to go first. An unset or an expired overwrite stays until its effect shows here, unless it
     /// keeps the room of the entries that would show that.
     pub(crate) fn drop_omitted(&mut self, cx: &mut Context, slot: EntrySlot) {
         let is_needed = self.reader().is_needed_unset_in(self.store.stamp_of(slot).log(), &self.store.draft(slot));
         if is_needed && cx.life.refused_at.is_none() {
             return fetch_unseen_targets(&self.store, &mut self.gaps, slot);
+        }
+        if cx.life.refused_at.is_none() && self.reader().awaits_target(slot) {
+            return self.expire_early(cx, slot);
         }
         if !Descent::drop_targets_for_page(self, cx, &[slot], None) {
             let entry = self.store.get_mut(slot);
@@ -239,6 +242,13 @@ impl States {
         }
         if self.store.get(slot).is_shared() || !self.store.get(slot).is_tombstone() {
             self.emit_changed(cx, slot, true);
+        }
+        // Without the floor, a stale copy of the entry would pass for another process's write, which ends the log. Nobody would
+        // clean the accounts in it then.
+        let (log, version) = self.store.get(slot).write_id();
+        let log = self.store.log_mut(log);
+        if log.is_writable {
+            log.floor = log.floor.max(version);
         }
         self.garbage.has_dropped_early |=
             self.store.get(slot).is_shared() && self.store.stamp_of(slot).log().kind() == LogKind::Named;

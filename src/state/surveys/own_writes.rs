@@ -13,7 +13,7 @@
 //! that write nor a later one of its key. Each such overwrite therefore raises the version that the survey asks for. A
 //! member could never catch up with a busy writer, so the new entries are sent right before the question.
 //!
-//! The same holds for a write that expires: the survey then asks for the retraction of the values that it has overwritten.
+//! The same holds for a write that expires: a retraction of the values that it has overwritten then replaces it.
 
 use arrayvec::ArrayVec;
 

@@ -178,7 +178,7 @@ fn a_conflict_of_rules_is_readable() {
 fn shared_keys_are_copied_only_for_a_program_that_reads_views() {
     let network = Network::new();
     let a = ready(network.builder("a").params(with_keys(2_048)).views_from_start(false));
-    let mut orders = a.follow("bruit.order");
+    let mut orders = a.follow("bruit.keyring.order");
     let set = |key: &str, op| {
         let write = SharedWrite { key: key.as_bytes(), op, rule: None, class: Class::Normal, wall_ms: 0 };
         a.write_shared(&write).expect("room");
@@ -188,7 +188,7 @@ fn shared_keys_are_copied_only_for_a_program_that_reads_views() {
         a.set_attribute("load", n.to_string()).expect("room");
         set(&format!("k{n}"), SharedOp::Set(b"v"));
     }
-    set("bruit.order", SharedOp::Set(b"go"));
+    set("bruit.keyring.order", SharedOp::Set(b"go"));
     assert_eq!(orders.next_within(Duration::ZERO).and_then(|change| change.value).expect("written"), "go");
     let own = a.own_view();
     assert_eq!((own.keys("").count(), attribute(&own, "a", "load")), (0, Some("599")));

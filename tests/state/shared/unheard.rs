@@ -1,7 +1,7 @@
 //! Tests that a key does not depend on who has heard of it, or of its unset.
 
 use bruit::internals::Rng;
-use bruit::{Class, Config, MergeRule, Node, Phase, SharedOp, SharedWrite, Span};
+use bruit::{Class, Config, MergeRule, Node, Phase, Refusal, SharedOp, SharedValue, SharedWrite, Span, Write};
 use bruit_sim::{Death, HostId};
 
 use super::{all_see, op, seen, set, with};
@@ -166,4 +166,106 @@ fn an_overwrite_that_expires_during_a_rejoin_leaves_no_former_value() {
         world.run_for(Span::secs(30));
         assert!(hosts[..2].iter().all(|host| ["absent", "unknown"].contains(&&*seen(&world, *host, "k"))), "{case}");
     }
+}
+
+/// Lets each member in turn be the witness: the only survivor that has had the overwrite. It has never had the former value.
+#[test]
+fn a_witness_of_an_overwrite_that_has_expired_ends_the_former_value() {
+    for (turn, rule) in (0..6).flat_map(|turn| [MergeRule::Conflict, MergeRule::Latest].map(|rule| (turn, rule))) {
+        let (mut world, mut hosts) = replicas(turn, 3, &Config::default(), 0);
+        hosts.rotate_left(turn as usize % 3);
+        let [holder, writer, witness] = hosts[..] else { unreachable!("there are three") };
+        world.network.partition(&[&[holder, writer], &[witness]]);
+        write(&mut world, holder, with(rule, set("k", "old")));
+        world.run_for(Span::secs(2));
+        world.network.heal();
+        world.network.partition(&[&[holder], &[writer, witness]]);
+        world.network.cut(witness, writer);
+        let brief = SharedWrite { wall_ms: world.wall_clock_ms(writer), class: Class::Urgent, ..set("k", "new") };
+        world.write_shared_with_ttl(writer, &brief, Span::secs(1)).expect("there is room");
+        world.run_until(Span::millis(900), |world| seen(world, witness, "k") == "new").expect("it arrives");
+        world.crash(writer, Death::Silent);
+        world.run_for(Span::secs(if turn < 3 { 2 } else { 60 }));
+        assert_eq!(seen(&world, witness, "k"), "unknown");
+        world.network.heal();
+        let is_back = world.run_until(Span::secs(40), |world| seen(world, witness, "k") == "old").is_some();
+        assert!(!is_back && converged(&world, &[holder, witness]), "turn {turn}, {rule:?}");
+        all_see(&world, &[holder, witness], "k", "unknown");
+    }
+}
+
+#[test]
+fn the_write_after_an_expired_overwrite_still_replaces_the_former_value() {
+    let (mut world, hosts) = replicas(1, 2, &Config::default(), 0);
+    let [holder, writer] = hosts[..] else { unreachable!("there are two") };
+    write(&mut world, holder, set("k", "old"));
+    world.run_for(Span::secs(5));
+    cut_off_last(&mut world, &hosts);
+    world.write_shared_with_ttl(writer, &set("k", "brief"), Span::millis(50)).expect("there is room");
+    world.run_for(Span::millis(1_500));
+    world.write_shared(writer, SharedWrite { class: Class::Urgent, ..set("k", "next") }).expect("there is room");
+    world.network.heal();
+    world.run_until(Span::secs(20), |world| seen(world, holder, "k").contains("next")).expect("it arrives");
+    assert_eq!(seen(&world, holder, "k"), "next");
+}
+
+#[test]
+fn an_overwrite_that_expires_must_name_a_former_value() {
+    let (mut world, hosts) = replicas(1, 2, &Config::default(), 0);
+    write(&mut world, hosts[0], with(MergeRule::Latest, set("k", "old")));
+    let longest = "x".repeat(bruit::Limits::default().state_value as usize - 12);
+    let refusal = world.write_shared_with_ttl(hosts[1], &set("k", &longest), Span::secs(1));
+    assert_eq!(refusal, Err(Refusal::ValueTooLong { got: longest.len(), max: longest.len() - 18 }));
+}
+
+#[test]
+fn an_extreme_is_that_of_the_exact_numbers() {
+    let cases = [
+        (MergeRule::Max, "100000000000000000", "99999999999999999"),
+        (MergeRule::Max, "-9007199254740992", "-9007199254740993"),
+        (MergeRule::Max, "inf", "5"),
+        (MergeRule::Min, "5", "inf"),
+        (MergeRule::Min, "5", ""),
+        (MergeRule::Min, "5", "12ms"),
+        (MergeRule::Min, "2031-05-17", "2031-06-01"),
+    ];
+    let (mut world, hosts) = replicas(1, 2, &Config::default(), 0);
+    cut_off_last(&mut world, &hosts);
+    for (nth, (rule, winner, loser)) in cases.into_iter().enumerate() {
+        write(&mut world, hosts[0], with(rule, set(&format!("k{nth}"), winner)));
+        write(&mut world, hosts[1], with(rule, set(&format!("k{nth}"), loser)));
+    }
+    heal(&mut world, &hosts);
+    for (nth, (_, winner, _)) in cases.into_iter().enumerate() {
+        all_see(&world, &hosts, &format!("k{nth}"), winner);
+    }
+    assert_eq!(world.write_shared(hosts[0], set("k3", "3ms")), Err(Refusal::NotANumber));
+}
+
+#[test]
+fn a_node_reads_a_conflict_as_its_last_value() {
+    let (mut world, hosts) = replicas(1, 2, &Config::default(), 0);
+    cut_off_last(&mut world, &hosts);
+    write(&mut world, hosts[0], set("flag", "on"));
+    write(&mut world, hosts[1], set("flag", "off"));
+    write(&mut world, hosts[0], op("mixed", SharedOp::Add(7)));
+    write(&mut world, hosts[1], with(MergeRule::Max, set("mixed", "3")));
+    heal(&mut world, &hosts);
+    for node in hosts.iter().filter_map(|host| world.node(*host)) {
+        assert_eq!(node.shared(b"flag"), Some((MergeRule::Conflict, SharedValue::Bytes(b"off"))));
+        assert_eq!(node.shared(b"mixed"), Some((MergeRule::Conflict, SharedValue::Number(7))));
+    }
+    all_see(&world, &hosts, "flag", "conflict off on");
+}
+
+#[test]
+fn a_node_refuses_keys_that_views_would_hide() {
+    let (mut world, hosts) = replicas(1, 2, &Config::default(), 0);
+    let attribute = Write { key: b"bruit.color", value: Some(b"red"), class: Class::Urgent, durable: false, ttl: None };
+    let results = [
+        world.write_shared(hosts[0], set("bruit.color", "red")),
+        world.write_shared_with_ttl(hosts[0], &set("bruit.color", "red"), Span::secs(1)),
+        world.write(hosts[0], attribute),
+    ];
+    assert_eq!(results, [Err(Refusal::ReservedKey); 3]);
 }

@@ -52,7 +52,7 @@ async fn main() -> Outcome<()> {
         () = every_second(async || replica.check_backends().await) => {}
     }
     // The other replicas take over the share at once, and need not detect a failure first.
-    replica.node.shutdown(Duration::from_secs(5)).await;
+    replica.node.shutdown(Duration::from_secs(5)).await.into_result()?;
     Ok(())
 }
 

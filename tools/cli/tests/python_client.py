@@ -40,7 +40,7 @@ def views_and_keys() -> None:
 def unusual_keys_and_values() -> None:
     a.request("set", key="blocked", insert="x")
     assert (a.contains("blocked", "x"), a.contains("blocked", b"y")) == (True, False)
-    a.set("bruit.x", "v")
+    a.request("set", key="bruit.x", value="v", imported=True)
     try:
         a.set("port", 8080)  # type: ignore[arg-type]
     except TypeError:

@@ -148,6 +148,9 @@ impl Endpoint {
         // Otherwise another round follows, or a thread that is filling a slot wakes the event loop.
         if self.has_published(end) && !self.node.is_amid_write() {
             self.waiting_handover = None;
+            if self.shared.departure.is_last_handover() {
+                self.node.end_writes();
+            }
             self.node.hand_over(now, within);
             self.take_output(now, buffers);
             self.end_lap(Job::Calls);
@@ -175,7 +178,7 @@ impl Endpoint {
             // The node would complete an unset at once, and leave a group incomplete.
             Phase::Joined if self.node.is_amid_write() => self.pending.work = true,
             Phase::Idle | Phase::Joining | Phase::Joined => {
-                let left = self.node.handle_input(now, Input::Leave);
+                let left = self.node.handle_input(now, Input::LeaveAtOnce);
                 debug_assert!(left.is_ok(), "only a node that is leaving or has left refuses this");
                 self.take_output(now, buffers);
             }

@@ -238,6 +238,7 @@ impl Step<'_> {
         let mut set = Set { key: key.unwrap_or_default(), key_hex, rule: self.entry.content.rule(), ..Set::default() };
         // An import waits once, after its last write. Its keys share datagrams.
         (set.brief, set.quick, set.class) = (true, true, Some(bruit_agent::config::RumorClass::Normal));
+        set.imported = true;
         match self.op {
             Op::Value(value) => {
                 (set.value, set.value_hex) = payload_fields(value.bytes.clone());

@@ -117,7 +117,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
 /// totals include. It comes last, so that it takes no room that the keys of the file need.
 fn mark(client: &mut Client) -> Result<(), Failure> {
     let (key, value, rule) = (held::IMPORT_MARK.to_owned(), Some(String::new()), Some(Rule::Latest));
-    match client.ask::<Written>(&Request::Set(Set { key, value, rule, quick: true, ..Set::default() })) {
+    let set = Set { key, value, rule, quick: true, imported: true, ..Set::default() };
+    match client.ask::<Written>(&Request::Set(set)) {
         Err(no) if no.cause.contains(NO_ROOM) => {
             eprintln!("{NO_MARK}");
             Ok(())

@@ -276,6 +276,19 @@ fn an_expired_overwrite_is_not_confirmed() {
 }
 
 #[test]
+fn only_an_import_writes_keys_that_views_hide() {
+    let a = Agent::start(&scratch("state-reserved"), "a", &[]);
+    a.wait(&["--members", "1"]);
+    for write in [&["red"][..], &["red", "--mine"], &["--add", "1"]] {
+        let out = a.ask(&[&["set", "bruit.color"], write].concat());
+        assert!(out.code == 1 && out.stderr.contains("are reserved"), "{out:?}");
+    }
+    let imported = run(command(&["import", "--control", &a.control]), "{\"key\":\"bruit.color\",\"value\":\"red\"}\n");
+    assert_eq!((imported.code, &*done(&a, &["get", "bruit.color"])), (0, "red\n"), "{imported:?}");
+    done(&a, &["unset", "bruit.color"]);
+}
+
+#[test]
 fn requests_end_with_their_client() {
     let dir = scratch("state-gone");
     let [a, b, c] = three(&dir);

@@ -16,12 +16,12 @@ impl<O: Observer> World<O> {
         self.erased().command(host, input)
     }
 
-    /// Lets a node leave the cluster.
+    /// Lets a node leave the cluster, without a [handover](Self::hand_over).
     ///
     /// # Errors
     /// If the node refuses.
     pub fn leave(&mut self, host: HostId) -> Result<(), Refusal> {
-        self.erased().command(host, Input::Leave)
+        self.erased().command(host, Input::LeaveAtOnce)
     }
 
     /// Lets a node remove a member that is dead or in an unreachable zone.

@@ -48,7 +48,7 @@ impl World<dyn AnyObserver + '_> {
         input: Input<'_>,
     ) -> Result<(), Refusal> {
         let bytes = if let Input::Datagram { bytes, .. } = input { bytes.len() } else { 0 };
-        let finishes_unsets = matches!(input, Input::Leave) && node.is_amid_unset();
+        let finishes_unsets = matches!(input, Input::Leave | Input::LeaveAtOnce) && node.is_amid_unset();
         self.check_work(id, node, (bytes, finishes_unsets), |node| node.handle_input(now, input))
     }
 

@@ -145,6 +145,9 @@ write_request! {
         /// Whether the answer lacks the version and the rule.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub brief: bool,
+        /// Whether the write is part of an import. Its key may then begin with `bruit.`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub imported: bool,
         /// Whether this is an attribute of the agent itself, and not a shared key, which all members may write.
         #[serde(default)]
         pub mine: bool,

@@ -13,9 +13,8 @@ use crate::protocol::view::Left;
 use crate::running::convert;
 use crate::running::inbox::{LeaveReply, Message, Signal};
 use crate::running::membership::departures;
-use crate::running::state::keeping::is_whole_cluster;
 use crate::running::system::systemd;
-use crate::terminal::failure::Failure;
+use crate::terminal::failure::{Code, Failure};
 
 /// The time that the last member gets at least to store its keys, before it answers that it has left.
 const STORED_WITHIN: Duration = Duration::from_millis(500);
@@ -68,7 +67,7 @@ impl Agent {
             self.log.say(Level::Warn, self.why_unconfirmed(was_joining));
         }
         let is_stored = || handle.wait_kept(timeout.saturating_sub(began.elapsed()).max(STORED_WITHIN)) == Ok(true);
-        let is_kept = is_done || is_whole_cluster(handle) && (handle.storage().is_none() || leaves && is_stored());
+        let is_kept = is_done || handle.is_whole_cluster() && (handle.storage().is_none() || leaves && is_stored());
         Handover { is_unconfirmed, is_kept, is_interrupted }
     }
 
@@ -104,7 +103,12 @@ impl Agent {
     ) -> Result<(), Failure> {
         let settings = &self.settings;
         let left = self.leave(delay.unwrap_or(settings.leave_delay), timeout.unwrap_or(settings.leave_timeout));
+        let is_kept = left.kept;
         answer_leave(reply, left);
+        // The program of a private agent has no other way to learn of the loss.
+        if self.args.private.is_some() && !is_kept {
+            return Err(Failure::new(Code::NotMet, "the last writes and rumors of this agent may have reached nobody"));
+        }
         Ok(())
     }
 

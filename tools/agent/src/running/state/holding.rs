@@ -12,7 +12,7 @@ use bruit::net::{Handle, Surveyed};
 use bruit::wire::Progress;
 use bruit::{NodeId, Phase};
 
-use super::keeping::{is_whole_cluster, keep};
+use super::keeping::keep;
 use super::replica::Replica;
 use super::roster::Roster;
 use super::surveys::wait;
@@ -152,7 +152,7 @@ pub fn wait_held(replica: &Replica, asker: Asker<'_>, asked: WaitHeld) -> Result
     } else {
         Waiting::begin(replica, asker, asked)?.finish(replica)?
     };
-    Ok(Waited { schema: 1, held, only_in_memory: handle.storage().is_none() && is_whole_cluster(handle) })
+    Ok(Waited { schema: 1, held, only_in_memory: handle.storage().is_none() && handle.is_whole_cluster() })
 }
 
 /// Waits until the agent is ready, or until `end`. Returns whether it is.

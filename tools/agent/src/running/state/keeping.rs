@@ -37,7 +37,7 @@ pub fn keep(handle: &Handle, timeout_ms: Option<u64>) -> Result<Kept, Failure> {
         Err(error) => return Err(failure(&error.to_string(), "see `bruit get` at another agent")),
     }
     let disk = match handle.storage() {
-        None if is_whole_cluster(handle) => return Ok(Kept::OnlyInMemory),
+        None if handle.is_whole_cluster() => return Ok(Kept::OnlyInMemory),
         None => "it has no data folder".to_owned(),
         Some(storage) => match storage.last_error.filter(|_| storage.is_failing) {
             Some(error) => format!("its disk fails ({error})"),
@@ -50,10 +50,4 @@ pub fn keep(handle: &Handle, timeout_ms: Option<u64>) -> Result<Kept, Failure> {
     } else {
         failure(&format!("{disk}, and no other member has confirmed it"), "see `bruit doctor`")
     })
-}
-
-/// Whether the agent is a member, and no other one is up or awaited.
-pub fn is_whole_cluster(handle: &Handle) -> bool {
-    let is_other_up = handle.members().iter().any(|member| member.state.is_up() && !member.is_self);
-    !is_other_up && handle.stranded().is_none() && handle.phase() == bruit::Phase::Joined
 }

@@ -11,7 +11,7 @@ use bruit::{Class, Refusal, SharedOp, SharedWrite, Span, Write};
 
 use super::bindings::Change;
 use super::holding::Waiting;
-use super::keeping::{Kept, is_whole_cluster, keep};
+use super::keeping::{Kept, keep};
 use super::replica::Replica;
 use super::roster::Roster;
 use super::{folds, reading};
@@ -64,7 +64,7 @@ pub fn set(replica: &Replica, asker: Asker<'_>, asked: &asked::Set) -> Result<Wr
     let held = waiting.map(|waiting| waiting.finish(replica)).transpose()?;
     // A member can confirm an expired write a moment before it has the retraction of the former value.
     if held.as_ref().is_some_and(|held| held.met) && ttl.is_some_and(|ttl| began.elapsed() >= ttl) {
-        let cause = "the write is made, but has expired before it was confirmed; the former value can return if this agent crashes";
+        let cause = "the write is made, but has expired before it was confirmed";
         return Err(Failure::new(Code::NotMet, cause).advise("give a longer time to live"));
     }
     Ok(Written { only_in_memory: is_only_in_memory(replica, kept, outlives_agent && held.is_some()), held, ..written })
@@ -78,7 +78,7 @@ fn is_durable(replica: &Replica, key: &[u8]) -> bool {
 /// Whether a write that was kept, or for which members were awaited, ends with this agent all the same.
 fn is_only_in_memory(replica: &Replica, kept: Option<Kept>, has_waited: bool) -> bool {
     kept == Some(Kept::OnlyInMemory)
-        || has_waited && replica.handle.storage().is_none() && is_whole_cluster(&replica.handle)
+        || has_waited && replica.handle.storage().is_none() && replica.handle.is_whole_cluster()
 }
 
 /// Returns the time to live of a write, if it replaces a value of a shared key.
@@ -214,6 +214,9 @@ fn checked(replica: &Replica, asked: &asked::Set) -> Result<KeyWrite, Failure> {
         return Err(Failure::new(Code::Usage, format!("{kind} cannot have a time to live")).advise(TTL_ADVICE));
     }
     let key = asked.key()?;
+    if key.starts_with(b"bruit.") && !asked.imported {
+        return Err(convert::refused(CommandError::Refused(Refusal::ReservedKey)));
+    }
     refuse_if_ending(replica)?;
     replica.standings.permit_write(&replica.handle)?;
     Ok(KeyWrite { key, op, rule: asked.rule.map(Into::into), class: class_of(asked), ttl })

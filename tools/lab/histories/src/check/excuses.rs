@@ -45,8 +45,6 @@ excuses! {
     ALL_CLOCKS_AHEAD = "all_clocks_ahead" for "shared_value" in "limits.md#clocks-and-expiry",
     /// One copy was read in this way while some members lacked the write, and there was an accident such as a long absence.
     TRUE_AGE_TOO_LATE = "true_age_too_late" for "shared_value" in "limits.md#clocks-and-expiry",
-    /// An overwrite has expired, and its writer is gone. No survivor has replaced the value, and that with the lowest id has missed it.
-    OVERWRITE_EXPIRED = "overwrite_expired" for "shared_value" in "limits.md#clocks-and-expiry",
     /// A write had no room to list all concurrent values, and its writer crashed before it had settled. No survivor has replaced the value.
     OVERWRITE_CUT_SHORT = "overwrite_cut_short" for "shared_value" in "limits.md#concurrent-and-partial-writes",
     /// Writers have named different rules for the key, which then shows a conflict.
@@ -77,8 +75,6 @@ excuses! {
 
     /// A member says that it lacks room. It must still hold all that it claims to be complete.
     ATTRIBUTE_IN_FULL_STORE = "attribute_in_full_store" for "attribute" in "limits.md#a-full-store",
-    /// A member says that it lacks room, so it can neither close nor supply the gap before an attribute.
-    VIEW_OF_FULL_STORE = "view_of_full_store" for "view" in "limits.md#a-full-store",
 
     /// A small queue of events has overflowed since the publication, and the node has said so.
     FULL_EVENT_QUEUE = "full_event_queue" for "rumor_arrival" in "limits.md#lost-rumors",

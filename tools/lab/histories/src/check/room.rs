@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bruit::internals::{ParamsFields, ParamsHooks};
+use bruit::internals::{NodeHooks, ParamsFields, ParamsHooks};
 use bruit::{Instant, MergeRule, Node, Phase, Span};
 use bruit_sim::{HostId, Observer, World};
 
@@ -90,9 +90,8 @@ fn foldable_totals(node: &Node) -> u32 {
     while let Some((slot, view)) = node.next_state_from(Instant::ZERO, from) {
         from = slot + 1;
         let rule = node.shared(view.key).filter(|_| view.shared).map(|(rule, _)| rule);
-        let is_up = node
-            .member(view.owner)
-            .is_some_and(|writer| writer.state.is_up() && writer.incarnation.generation() == view.life);
+        // A process keeps its logs when it begins another generation.
+        let is_up = node.member(view.owner).is_some_and(|it| it.state.is_up() && Some(it.boot) == node.writer_at(slot));
         if matches!(rule, Some(MergeRule::Counter | MergeRule::Max | MergeRule::Min)) && !is_up {
             *counts.entry(view.key).or_default() += 1;
         }

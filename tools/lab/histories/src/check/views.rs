@@ -12,8 +12,15 @@ use super::census::Census;
 use super::excuses::{Excuse, Judgements};
 use super::{Check, Violation, violations};
 
-/// The values of a node or a view, by a description of each.
-type Facts = BTreeMap<String, String>;
+/// Values, by a description of each.
+type Values = BTreeMap<String, String>;
+
+/// All that a node holds, or that a view shows.
+#[derive(Default)]
+struct Facts {
+    attributes: Values,
+    others: Values,
+}
 
 /// Returns a violation of [`Check::Replicas`] for each member whose view differs from its tables.
 pub(crate) fn outdated<O: Observer>(world: &World<O>, judgements: &mut Judgements) -> Vec<Violation> {
@@ -23,14 +30,19 @@ pub(crate) fn outdated<O: Observer>(world: &World<O>, judgements: &mut Judgement
         let host = process.host;
         let Some((node, view)) = world.node(host).zip(world.view(host)) else { continue };
         let (shown, held) = (shown(view), held(node));
-        let differs = shown.keys().chain(held.keys()).find(|what| shown.get(*what) != held.get(*what));
-        let wrong =
-            differs.map(|what| format!("its view has {:?} as {what}, not {:?}", shown.get(what), held.get(what)));
-        let is_any_full = census.members().any(|other| other.side == process.side && other.state_full);
-        let excuse = is_any_full.then_some(Excuse::VIEW_OF_FULL_STORE);
-        found.extend(judgements.judge("view", wrong, excuse).map(|what| (host, what)));
+        let wrong_readiness = (view.is_ready() != node.is_ready()).then(|| "its view errs about its readiness".into());
+        let wrong = judgements.judge("view", wrong_readiness.or(difference(&shown.others, &held.others)), None);
+        // A view shows attributes in their order, so it lacks those that follow one which the node lacks.
+        let excuse = process.state_full.then_some(Excuse::ATTRIBUTE_IN_FULL_STORE);
+        let wrong_attribute = judgements.judge("attribute", difference(&shown.attributes, &held.attributes), excuse);
+        found.extend(wrong.or(wrong_attribute).map(|what| (host, what)));
     }
     violations([(Check::Replicas, found)], world.now())
+}
+
+fn difference(shown: &Values, held: &Values) -> Option<String> {
+    let what = shown.keys().chain(held.keys()).find(|what| shown.get(*what) != held.get(*what))?;
+    Some(format!("its view has {:?} as {what}, not {:?}", shown.get(what), held.get(what)))
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -48,23 +60,25 @@ fn shown(view: &View) -> Facts {
         Some(values) => format!("a conflict of {}", set_text(values)),
         None => text(value.as_bytes()) + &set_text(value.elements()),
     };
-    let mut facts: Facts =
-        view.keys("").map(|(key, value)| (format!("the key {}", text(key)), merged(value))).collect();
+    let others = view.keys("").map(|(key, value)| (format!("the key {}", text(key)), merged(value))).collect();
+    let mut facts = Facts { others, ..Facts::default() };
     for member in view.members() {
         let tags: Vec<_> = member.tags().collect();
-        facts.insert(format!("the member {}", member.name()), format!("{:?}", (member.boot(), member.addr(), tags)));
+        facts
+            .others
+            .insert(format!("the member {}", member.name()), format!("{:?}", (member.boot(), member.addr(), tags)));
         for (key, value) in member.attributes() {
-            facts.insert(format!("{} of {}", text(key), member.name()), text(value.as_bytes()));
+            facts.attributes.insert(format!("{} of {}", text(key), member.name()), text(value.as_bytes()));
         }
     }
     facts
 }
 
 fn held(node: &Node) -> Facts {
-    let (mut facts, mut names, mut next_slot) = (Facts::new(), BTreeMap::new(), 0);
+    let (mut facts, mut names, mut next_slot) = (Facts::default(), BTreeMap::new(), 0);
     for member in node.member_slots().filter_map(|slot| node.member_at(slot)).filter(|member| member.state.is_up()) {
         let tags: Vec<_> = member.tags().collect();
-        facts.insert(format!("the member {}", member.name), format!("{:?}", (member.boot, member.addr, tags)));
+        facts.others.insert(format!("the member {}", member.name), format!("{:?}", (member.boot, member.addr, tags)));
         names.insert(member.id, member.name);
     }
     while let Some((slot, entry)) = node.next_state_from(Instant::ZERO, next_slot) {
@@ -73,16 +87,16 @@ fn held(node: &Node) -> Facts {
             continue;
         }
         if entry.shared {
-            facts.extend(shared(node, entry.key).map(|value| (format!("the key {}", text(entry.key)), value)));
+            facts.others.extend(shared(node, entry.key).map(|value| (format!("the key {}", text(entry.key)), value)));
         } else if let Some(name) = names.get(&entry.owner) {
-            facts.insert(format!("{} of {name}", text(entry.key)), text(entry.value));
+            facts.attributes.insert(format!("{} of {name}", text(entry.key)), text(entry.value));
         }
     }
     facts
 }
 
 fn shared(node: &Node, key: &[u8]) -> Option<String> {
-    match node.shared(key)?.1 {
+    match node.merged(key)?.1 {
         SharedValue::Absent => None,
         SharedValue::Bytes(bytes) => Some(text(bytes)),
         SharedValue::Number(number) => Some(number.to_string()),

@@ -284,7 +284,7 @@ impl Churn {
             self.jobs.iter().filter(|job| !promises.has_ended_abruptly(**job)).count()
         };
         let wrong = |node: &Node| {
-            let counted = if let Some((_, SharedValue::Number(sum))) = node.shared(JOBS.as_bytes()) { sum } else { 0 };
+            let counted = if let Some((_, SharedValue::Number(sum))) = node.merged(JOBS.as_bytes()) { sum } else { 0 };
             let is_right = usize::try_from(counted).is_ok_and(|counted| (least..=self.jobs.len()).contains(&counted));
             (!is_right).then(|| format!("counts {counted} jobs, and not {least} to {}", self.jobs.len()))
         };
@@ -308,7 +308,7 @@ fn keys_of(node: &Node, prefix: &str) -> BTreeMap<String, MergeRule> {
     let entries =
         successors(node.next_state_from(Instant::ZERO, 0), |(slot, _)| node.next_state_from(Instant::ZERO, slot + 1));
     let with_rule = |key| {
-        let (rule, _) = node.shared(key).filter(|(_, value)| *value != SharedValue::Absent)?;
+        let (rule, _) = node.merged(key).filter(|(_, value)| *value != SharedValue::Absent)?;
         Some((String::from_utf8_lossy(key).into_owned(), rule))
     };
     entries.map(|(_, entry)| entry.key).filter(|key| key.starts_with(prefix.as_bytes())).filter_map(with_rule).collect()

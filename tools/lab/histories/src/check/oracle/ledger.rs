@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use bruit::internals::{content_len_max, greater};
+use bruit::internals::content_len_max;
 use bruit::{BootId, Instant, MergeRule, NodeId, SharedOp, Span};
 use bruit_sim::inserted::Inserted;
 
@@ -145,8 +145,7 @@ impl Ledger {
         }
         if let Value::Bytes(extreme) = &shown.value {
             let is_hidden = |op: &Op| match (&op.change, self.rule) {
-                (Change::Put(value), Some(MergeRule::Max)) => greater(extreme, value),
-                (Change::Put(value), Some(MergeRule::Min)) => greater(value, extreme),
+                (Change::Put(value), Some(rule)) => rule.prefers(extreme, value),
                 _ => false,
             };
             reading.maybe.extend((0..self.ops.len()).filter(|nth| is_hidden(&self.ops[*nth])));

@@ -23,7 +23,7 @@ use super::disturbance::Disturbance;
 use super::excuses::{Excuse, Judgements, first_of};
 use super::folders::Folders;
 use accidents::Accidents;
-use ledger::{Knowledge, Ledger, Op, Ops, Reading};
+use ledger::{Knowledge, Ledger, Op, Reading};
 use shown::Shown;
 use verdict::Verdict;
 
@@ -213,7 +213,7 @@ impl Oracle {
         let saw = self.keys.get(write.key).and_then(|key| key.read(write.key, node, &mut process.replica).ok());
         let knew = process.replica.get(write.key).map(|knowledge| knowledge.held.clone()).unwrap_or_default();
         let (change, by, saw) = (write.op.into(), node.me().boot, saw.unwrap_or_default());
-        let held = node.shared(write.key).filter(|_| Value::at(node, write.key) != Value::Absent);
+        let held = node.merged(write.key).filter(|_| Value::at(node, write.key) != Value::Absent);
         let rule = match write.op {
             SharedOp::Unset => None,
             SharedOp::Add(_) => Some(MergeRule::Counter),
@@ -308,11 +308,8 @@ impl Oracle {
                     let (wrong, excuse) = verdict.judge(&shown);
                     let is_aged =
                         wrong.is_some() && self.accidents.accident().is_some() && verdict.lacks_only_aged(&shown);
-                    let is_unseen =
-                        wrong.is_some() && verdict.has_only_outlasted(&shown, &self.witnessed(name, members));
                     let timed = first_of([
                         (Excuse::TRUE_AGE_TOO_LATE, is_aged),
-                        (Excuse::OVERWRITE_EXPIRED, is_unseen),
                         (Excuse::OVERWRITE_CUT_SHORT, wrong.is_some() && verdict.keeps_only_cut_short(&shown)),
                     ]);
                     (wrong, excuse.or(unmodelled).or(full).or(timed))
@@ -325,18 +322,6 @@ impl Oracle {
             }
         }
         found.into_iter().collect()
-    }
-
-    /// Returns the overwritten writes of a key that stay gone when their successors expire: a member has replaced them, or the
-    /// member with the lowest id has had a successor.
-    fn witnessed(&self, name: &[u8], members: &[(HostId, &Node)]) -> Ops {
-        let lowest = members.iter().min_by_key(|(_, node)| node.me().id).map(|(host, _)| *host);
-        let mut writes = Ops::new();
-        for (host, _) in members {
-            let Some(known) = self.processes.get(host).and_then(|process| process.replica.get(name)) else { continue };
-            writes.extend(if lowest == Some(*host) { &known.gone } else { &known.replaced });
-        }
-        writes
     }
 }
 

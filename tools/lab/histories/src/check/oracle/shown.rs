@@ -21,7 +21,7 @@ pub(crate) enum Value {
 impl Value {
     /// Returns the value of a shared key at a node.
     pub(crate) fn at(node: &Node, key: &[u8]) -> Self {
-        match node.shared(key) {
+        match node.merged(key) {
             None | Some((_, SharedValue::Absent)) => Self::Absent,
             Some((_, SharedValue::Bytes(bytes))) => Self::Bytes(bytes.to_vec()),
             Some((_, SharedValue::Number(number))) => Self::Number(number),

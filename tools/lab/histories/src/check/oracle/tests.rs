@@ -212,19 +212,9 @@ fn a_write_that_was_missing_before_a_lost_unset_may_stay() {
 }
 
 #[test]
-fn only_an_expired_successor_can_be_outlasted() {
-    let overwritten = || Story::of(MergeRule::Conflict).op(1, Value::Absent, put("a")).op(2, bytes("a"), put("b"));
-    let cases = [
-        (overwritten().expiring(), None, true),
-        (overwritten().expiring(), Some(0), false),
-        (overwritten(), None, false),
-    ];
-    for (story, witnessed, is_excused) in cases {
-        let story = story.survivor_shows(bytes("b"));
-        let verdict = Verdict::new(&story.ledger, &story.survivor, Instant::ZERO + Span::secs(2));
-        assert!(verdict.judge(&shown(bytes("a"))).0.is_some());
-        assert_eq!(verdict.has_only_outlasted(&shown(bytes("a")), &witnessed.into_iter().inserted()), is_excused);
-    }
+fn no_value_may_outlast_an_expired_successor() {
+    let story = Story::of(MergeRule::Conflict).op(1, Absent, put("a")).op(2, bytes("a"), put("b")).expiring();
+    story.survivor_shows(bytes("b")).judges([(Absent, ""), (bytes("a"), "was removed")]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use bruit::{Instant, MergeRule};
 
-use super::ledger::{Change, Knowledge, Ledger, Ops, Reading};
+use super::ledger::{Change, Knowledge, Ledger, Reading};
 use super::shown::{Shown, Value};
 use crate::check::Excuse;
 
@@ -45,16 +45,6 @@ impl<'a> Verdict<'a> {
         let mut survivors = self.survivors.clone();
         survivors.held.retain(|nth| !self.ledger.aged_at_risk.contains(nth));
         Verdict { survivors: &survivors, accepts_clocks: true, ..self }.wrong(shown).is_none()
-    }
-
-    /// Returns whether the value is right if a write may outlast successors that have all expired. `witnessed` has the writes
-    /// for which that must not happen.
-    pub fn has_only_outlasted(self, shown: &Shown, witnessed: &Ops) -> bool {
-        let ops = || self.ledger.ops.iter().enumerate();
-        let stays_removed = |write| ops().any(|(nth, op)| self.ledger.removes(op, write) && !self.has_expired(nth));
-        let mut survivors = self.survivors.clone();
-        survivors.gone.retain(|write| witnessed.contains(write) || stays_removed(*write));
-        Verdict { survivors: &survivors, ..self }.wrong(shown).is_none()
     }
 
     /// Returns whether the value is right if a write may stay of whose successor the survivors have only a part.

@@ -50,7 +50,7 @@ impl Batch {
     }
 
     fn first_missing(&self, node: &Node) -> Option<&String> {
-        self.keys.iter().find(|key| !matches!(node.shared(key.as_bytes()), Some((_, SharedValue::Bytes(_)))))
+        self.keys.iter().find(|key| !matches!(node.merged(key.as_bytes()), Some((_, SharedValue::Bytes(_)))))
     }
 }
 

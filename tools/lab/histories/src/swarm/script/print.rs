@@ -140,7 +140,7 @@ pub fn tally(tally: &Tally) -> Vec<String> {
 
 /// Returns the value of a shared key at a node.
 pub fn shared(node: &Node, key: &str) -> String {
-    match node.shared(key.as_bytes()).map_or(SharedValue::Absent, |(_, value)| value) {
+    match node.merged(key.as_bytes()).map_or(SharedValue::Absent, |(_, value)| value) {
         SharedValue::Absent => "no value".to_owned(),
         SharedValue::Bytes(bytes) => bytes.escape_ascii().to_string(),
         SharedValue::Number(number) => number.to_string(),
