@@ -234,6 +234,13 @@ pub enum Notice {
     /// This node [leaves](crate::Node::leave), although no member has confirmed that it holds its keys and rumors. They may be
     /// lost. A node with a `Handle` reports that as the result of `shutdown` instead.
     HandoverFailed,
+    /// This process has been set back to an earlier moment, as when a virtual machine is restored from a snapshot. The node
+    /// has stopped, since it would repeat the numbers of its writes and rumors. Start a new one, which fetches the keys from
+    /// the members. Writes and rumors from between the restore and this notice may be lost. This notice is not repeated.
+    RestoredCopy {
+        /// The member that has heard later datagrams of this process.
+        by: SocketAddr,
+    },
     /// A write to a shared key has no effect, or an unset has not removed all that it should, because the cluster has
     /// folded its shared keys without knowing of the write. This happens only after a member
     /// was away for longer than [`down_retention`](crate::Config::down_retention), a backup of a data folder was
@@ -377,6 +384,7 @@ impl Notice {
             Self::FileDamaged { .. } => "file_damaged",
             Self::MemoryDamaged => "memory_damaged",
             Self::HandoverFailed => "handover_failed",
+            Self::RestoredCopy { .. } => "restored_copy",
             Self::Stranded(_) => "stranded",
             Self::StrandingEnded => "stranding_ended",
             Self::LongRounds { .. } => "long_rounds",

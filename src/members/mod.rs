@@ -130,6 +130,7 @@ pub(crate) struct Members {
     pub sweeps: Sweeps,
     /// Encrypts and decrypts datagrams; `None` if the parameters have no keys.
     pub sealer: Option<Box<Sealer>>,
+    counter_watch: messages::counter_seen::CounterWatch,
     pub graph: PushGraph,
     pub fast_watch: FastWatch,
     fast_push: FastPush,
@@ -181,6 +182,7 @@ impl Members {
             roster: Roster::new(members),
             probes: Probes::new(limits.probes as usize, first_sequence),
             sealer: Sealer::new(params),
+            counter_watch: messages::counter_seen::CounterWatch::NEW,
             graph: PushGraph::new(members),
             fast_watch: FastWatch::default(),
             fast_push: FastPush::new(),

@@ -6,7 +6,7 @@
 //! versions may add variants to [`ExtensionKind`], so programs that match on it need a wildcard arm.
 
 pub use crate::fences::messages::{seating, vote, vote_request};
-pub use crate::members::messages::{keys_kept, padding};
+pub use crate::members::messages::{counter_seen, keys_kept, padding};
 pub use crate::questions::messages::{question_offer, question_piece, question_status};
 pub use crate::rumors::messages::{loops, polls, rumor_ends, rumor_start};
 pub use crate::state::messages::{fold_notes, fold_request, fold_vote, state_fetch, state_piece, survey_of_logs};
@@ -174,6 +174,12 @@ extensions! {
     Departures(departures::Departures<'a>) = (departures::CODE, "departures")
         => node.members.on_departures(&mut node.cx, sender, body),
         departures::OwnDepartures => node.members.write_departures(content, writer);
+    /// The highest packet counter that the sender has had from the receiver, in answer to a lower one.
+    CounterSeen(&'a counter_seen::RawCounterSeen) = (counter_seen::CODE, "counter_seen")
+        => if body.shows_copy(&node.cx, sender) {
+            node.stop_as_copy(sender.addr);
+        },
+        counter_seen::RawCounterSeen => write_record(writer, code, content);
 }
 
 /// Writes a section with one record into an empty datagram.
@@ -240,6 +246,9 @@ impl Node {
     /// Processes the sections of kinds above 30 in a datagram. Those that this build does not know are only counted.
     pub(super) fn on_extensions(&mut self, sender: Sender, sections: Sections<'_>) {
         for section in sections.extensions() {
+            if self.is_copy {
+                return;
+            }
             match ExtensionKind::from_code(section.code) {
                 Some(kind) if !self.cx.division.only_rumors || kind.is_about_rumors() => {
                     kind.process(section.count, section.body, self, sender);

@@ -148,6 +148,8 @@ pub struct Node {
     stays_whole: bool,
     /// Whether this node has left, and has emitted [`Event::LeaveDone`].
     is_closed: bool,
+    /// Whether the node has stopped with [`Notice::RestoredCopy`].
+    pub(crate) is_copy: bool,
     closing: Closing,
     /// The next slot to free while this node empties its member table to join again.
     emptying: Option<MemberSlot>,
@@ -230,6 +232,7 @@ impl Node {
             recent_receivers: RecentReceivers::new(),
             stays_whole: false,
             is_closed: false,
+            is_copy: false,
             closing: Closing::default(),
             emptying: None,
             yielded_at: Instant::ZERO,

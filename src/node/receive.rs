@@ -200,7 +200,7 @@ impl Node {
         if has_extensions {
             self.on_extensions(sender, sections);
         }
-        if !self.cx.division.only_rumors {
+        if !self.cx.division.only_rumors && !self.is_copy {
             self.members.exchange.ask_for_unknown(&mut self.cx, &self.members.table, sender);
             self.finish_walk();
             self.states.finish_state_walk(&mut self.cx);

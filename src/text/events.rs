@@ -61,6 +61,7 @@ impl Notice {
             | Self::StoreRecovered { .. }
             | Self::StrandingEnded => Severity::Info,
             Self::UnsafeBootId { .. }
+            | Self::RestoredCopy { .. }
             | Self::WriteDropped { .. }
             | Self::MoreWritesDropped { .. }
             | Self::HandoverFailed => Severity::Error,
@@ -392,6 +393,11 @@ impl fmt::Display for Notice {
             Self::HandoverFailed => f.write_str(
                 "this node has left, but no member has confirmed that it holds its keys and rumors, so the last ones may be \
                  lost; if it has a data folder, start it on that folder when it can reach the others",
+            ),
+            Self::RestoredCopy { by } => write!(
+                f,
+                "this process was restored from a snapshot, since the member at {by} has heard later datagrams of it; its node \
+                 has stopped, and must start anew. Writes and messages since the restore may be lost"
             ),
             Self::MemoryDamaged => f.write_str(
                 "a key has changed in memory by itself, so this node has stopped, and its data folder is as it was; check \

@@ -9,6 +9,7 @@ mod large_sets;
 mod moved;
 mod old_attributes;
 mod restarts;
+mod restored_machines;
 mod sample;
 mod support;
 mod surveys;

@@ -1,6 +1,7 @@
 //! Resolves the senders and receivers of membership messages, and writes their content. The layouts are in
 //! `src/wire/sections`, except for the [extensions](crate::internals::extensions) here.
 
+pub mod counter_seen;
 pub(crate) mod departures;
 pub mod keys_kept;
 pub mod padding;

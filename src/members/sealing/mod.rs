@@ -246,8 +246,9 @@ impl Members {
             self.on_unopened(cx, sender.addr, datagram);
         }
         let sections = Sections::check_all(body?, check_extension)?;
-        let (Some(key), Some(sealer)) = (key, &mut self.sealer) else { return Ok(Some(sections)) };
         let counter = u64::from(binding.counter_high) << 32 | u64::from(datagram.header.counter);
+        self.counter_watch.check(cx, &self.table, sender, counter);
+        let (Some(key), Some(sealer)) = (key, &mut self.sealer) else { return Ok(Some(sections)) };
         match sealer.check(cx, &self.table, datagram, sender, counter, sections)? {
             Checked::Fresh { cookie } => {
                 if let Some(cookie) = cookie {

@@ -85,6 +85,8 @@ pub(crate) struct Shared {
     /// The time at which the program last used the node's survey. Only handles take the lock.
     pub surveyed_at: Mutex<Option<Instant>>,
     stop: AtomicBool,
+    /// Whether the node has stopped because its process was restored from a snapshot.
+    is_copy: AtomicBool,
     stopped: Latch,
 }
 
@@ -114,6 +116,7 @@ impl Shared {
             tap: OnceLock::new(),
             surveyed_at: Mutex::new(None),
             stop: AtomicBool::new(false),
+            is_copy: AtomicBool::new(false),
             stopped: Latch::default(),
         }
     }
@@ -193,6 +196,14 @@ impl Shared {
     pub(crate) fn stop(&self) {
         self.stop.store(true, SeqCst);
         self.wake();
+    }
+
+    pub(crate) fn note_copy(&self) {
+        self.is_copy.store(true, SeqCst);
+    }
+
+    pub(crate) fn is_copy(&self) -> bool {
+        self.is_copy.load(SeqCst)
     }
 
     pub(crate) fn is_stopping(&self) -> bool {

@@ -191,6 +191,13 @@ impl Handle {
         forced?.map_err(CommandError::Refused)
     }
 
+    /// Whether the node has stopped with [`Notice::RestoredCopy`](crate::Notice::RestoredCopy).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_restored_copy(&self) -> bool {
+        self.0.shared.is_copy()
+    }
+
     /// Removes the dead members of a zone or, with `None`, all missing members.
     fn remove_many(&self, zone: Option<String>) -> Result<(), CommandError> {
         let mut removal = Removal::NEW;

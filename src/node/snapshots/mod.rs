@@ -220,7 +220,7 @@ impl Node {
         // Only the first record has the labels.
         let has_same_labels = snapshots.stored_facts.as_ref().is_some_and(|stored| stored.clusters == facts.clusters);
         let base = snapshots.base?;
-        (has_same_labels && self.states.store.can_continue_copy()).then_some(base)
+        (has_same_labels && !self.is_copy && self.states.store.can_continue_copy()).then_some(base)
     }
 
     fn facts(&self, snapshots: &Snapshots) -> Facts {
@@ -312,8 +312,11 @@ impl Node {
         if let Some(mark) = written.facts.voters {
             self.with_fences(|fences, cx, members| fences.note_stored(cx, members, mark));
         }
-        self.states.note_stored(&mut self.cx, &self.members);
-        self.serve_state_requests();
+        // The snapshot of a copy has no writes, so it confirms none.
+        if !self.is_copy {
+            self.states.note_stored(&mut self.cx, &self.members);
+            self.serve_state_requests();
+        }
     }
 
     /// Tells the node that the present snapshot cannot be stored. `os_error` is the error code of the operating system.

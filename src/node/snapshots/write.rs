@@ -265,7 +265,7 @@ impl Node {
                 if core::mem::replace(&mut writing.wall_ms, wall_ms) != wall_ms {
                     put(out, Kind::Clock, &[&wall_ms.to_le_bytes()]);
                 }
-                if !self.states.copy_next(&mut self.cx, out, budget) {
+                if self.is_copy || !self.states.copy_next(&mut self.cx, out, budget) {
                     self.write_last_records(snapshots, writing);
                 }
             }

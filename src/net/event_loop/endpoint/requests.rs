@@ -187,9 +187,13 @@ impl Endpoint {
     }
 
     /// Whether the event loop has to remove the node. This is the case if a handle has stopped the node. It is also the
-    /// case if a handle has told the node to leave and then to end, and the node has left, and if its memory has failed.
+    /// case if a handle has told the node to leave and then to end, and the node has left, and if its memory has failed
+    /// or was restored.
     pub(crate) fn is_over(&self) -> bool {
-        if self.node.has_stopped_after_damage() {
+        if self.node.is_copy {
+            self.shared.note_copy();
+        }
+        if self.node.has_stopped_after_damage() || self.node.is_copy {
             // That also ends the loops for rumors.
             self.shared.stop();
         }

@@ -66,6 +66,7 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
         Notice::ZoneDirect { zone } => vec![("zone", zone.as_str().into())],
         Notice::Fence { valid } => vec![("valid", (*valid).into())],
         Notice::Released(released) => member(released),
+        Notice::RestoredCopy { by } => vec![("by", by.to_string().into())],
         Notice::SlowCipher { lacks } => vec![("lacks", (*lacks).into())],
         Notice::NotPinned { event_loop, os_error } => {
             vec![("event_loop", (*event_loop).into()), ("os_error", (*os_error).into())]

@@ -13,6 +13,7 @@ mod leaving;
 mod listening;
 pub mod node_settings;
 mod reload;
+mod restored;
 mod runner;
 mod start;
 pub mod supervise;

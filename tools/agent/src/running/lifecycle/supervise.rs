@@ -16,7 +16,7 @@ use super::first_lookup::{self, join_patience};
 use super::former_folder::{self, FormerFolder};
 use super::key_watch::KeyWatch;
 use super::listening::{Listening, control_paths};
-use super::reload;
+use super::{reload, restored};
 use crate::config::Settings;
 use crate::protocol::event::{self, Level};
 use crate::running::inbox::{Message, Signal};
@@ -36,7 +36,12 @@ use crate::terminal::output;
 /// Runs the agent until it has left the cluster, is stopped, or cannot go on.
 pub fn run(args: Args) -> Result<(), Failure> {
     heap::use_one_arena();
-    run_with(args, |settings| Log::start(&settings.name, settings.log_format), |_, _| Ok(()))
+    // The agent of a program ends with its node, and the program decides.
+    let may_restart = args.private.is_none();
+    match run_with(args, |settings| Log::start(&settings.name, settings.log_format), |_, _| Ok(())) {
+        Err(failure) if may_restart && restored::is_cause_of(&failure) => Err(restored::start_again(failure)),
+        result => result,
+    }
 }
 
 /// Runs the agent with another log. Calls `listens` with the log and the way to the main thread when clients can connect.
@@ -143,6 +148,7 @@ impl Agent {
                     break Err(name_lost(theirs));
                 }
                 Ok(Message::Event(_) | Message::Resolved(_)) => {}
+                Ok(Message::Ended(_)) if self.shared.cx.handle.is_restored_copy() => break Err(restored::end()),
                 Ok(Message::Ended(result)) => break Err(loop_ended(&result)),
                 Err(RecvTimeoutError::Timeout) if give_up.is_none_or(|at| Instant::now() < at) => {}
                 Err(RecvTimeoutError::Timeout) => break Err(not_joined(&self.settings)),
