@@ -13,6 +13,7 @@ pub use crate::config::{
 };
 pub use crate::measure::{Histogram, NodeHistograms, Refused};
 pub use crate::members::{Tags, ZoneTraffic, ZoneView};
+pub use crate::node::ExpectedMember;
 pub use crate::node::{SnapshotStatus, extensions};
 pub use crate::seal::cipher::TAG_LEN;
 pub use crate::state::{Folding, Inability};

@@ -19,6 +19,7 @@ pub use crate::life::handover::Handover;
 #[cfg(feature = "net")]
 pub use api::removals::Removal;
 pub use snapshots::SnapshotStatus;
+pub use snapshots::expected::ExpectedMember;
 pub use snapshots::write::SnapshotPart;
 
 use core::net::SocketAddr;
@@ -150,6 +151,7 @@ pub struct Node {
     is_closed: bool,
     /// Whether the node has stopped with [`Notice::RestoredCopy`].
     pub(crate) is_copy: bool,
+    expected: snapshots::expected::ExpectedMembers,
     closing: Closing,
     /// The next slot to free while this node empties its member table to join again.
     emptying: Option<MemberSlot>,
@@ -233,6 +235,7 @@ impl Node {
             stays_whole: false,
             is_closed: false,
             is_copy: false,
+            expected: Default::default(),
             closing: Closing::default(),
             emptying: None,
             yielded_at: Instant::ZERO,

@@ -62,14 +62,17 @@ pub(crate) enum Kind {
     NamedSeats = 161,
     /// The node's voter id and the seats, as in the section `seating`.
     Seating = 163,
+    /// The name of a [`Kind::Member`] that is expected back.
+    MemberName = 164,
     /// The fingerprints of the encryption keys, 8 bytes each.
     KeyFingerprints = 170,
 }
 
 impl Kind {
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 18] = [
         Self::Begin,
         Self::Member,
+        Self::MemberName,
         Self::Clock,
         Self::Page,
         Self::Log,
@@ -89,8 +92,8 @@ impl Kind {
 
     /// Whether this is a kind of the node's own records, which are replaced together.
     const fn is_own(self) -> bool {
-        use Kind::{Begin, Clock, End, LastRumor, Log, Member, NewMembers, Page, Removal};
-        !matches!(self, Begin | Member | NewMembers | Clock | Page | Log | Removal | LastRumor | End)
+        use Kind::{Begin, Clock, End, LastRumor, Log, Member, MemberName, NewMembers, Page, Removal};
+        !matches!(self, Begin | Member | MemberName | NewMembers | Clock | Page | Log | Removal | LastRumor | End)
     }
 }
 
@@ -231,8 +234,8 @@ pub(crate) fn read<'a>(
         Ok(())
     })?;
     read_all(snapshot, |record| {
-        let is_replaced =
-            record.kind == Kind::Member && record.at < members_from || record.kind.is_own() && record.at < own_from;
+        let is_of_member = matches!(record.kind, Kind::Member | Kind::MemberName);
+        let is_replaced = is_of_member && record.at < members_from || record.kind.is_own() && record.at < own_from;
         if is_replaced { Ok(()) } else { visit(record) }
     })
 }

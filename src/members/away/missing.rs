@@ -29,6 +29,11 @@ impl Departure {
         Self { id, incarnation: Incarnation::new(incarnation.generation(), u32::MAX), is_gone: true }
     }
 
+    /// Whether the member has left or was removed, and was not merely written off.
+    pub const fn has_left(&self) -> bool {
+        self.is_gone && self.incarnation.refutation() == u32::MAX
+    }
+
     fn supersedes(&self, other: &Self) -> bool {
         (self.incarnation, self.is_gone) > (other.incarnation, other.is_gone)
     }

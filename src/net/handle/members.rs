@@ -191,6 +191,19 @@ impl Handle {
         forced?.map_err(CommandError::Refused)
     }
 
+    /// Returns the members of the data folder that have not come back since this node's start.
+    ///
+    /// # Errors
+    /// When the event loop does not accept or answer the request.
+    #[doc(hidden)]
+    pub fn unreturned_members(&self) -> Result<Vec<crate::node::ExpectedMember>, CommandError> {
+        let mut all = Vec::with_capacity(crate::members::away::missing::NAMED_MAX);
+        self.0.commands.call(move |turn| {
+            all.extend(turn.node.unreturned_members());
+            core::mem::take(&mut all)
+        })
+    }
+
     /// Whether the node has stopped with [`Notice::RestoredCopy`](crate::Notice::RestoredCopy).
     #[doc(hidden)]
     #[must_use]

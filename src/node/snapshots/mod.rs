@@ -6,6 +6,7 @@
 //! To store something more of a component, write its record in `write_own_records`, read it in `restore.rs`, and add a
 //! field to [`Facts`] that changes with it. To learn that it is on disk, take a ticket from `States::request_snapshot`.
 
+pub(super) mod expected;
 mod majority;
 mod origin;
 mod restore;

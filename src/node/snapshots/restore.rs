@@ -4,6 +4,7 @@
 
 use zerocopy::little_endian::U64;
 
+use super::expected::ExpectedMembers;
 use super::majority::{absence_of, member_of};
 use super::origin::Origin;
 use crate::members::away::former::{Known, Presence};
@@ -45,6 +46,7 @@ impl<'a> Frame<'a> {
                 Kind::End => wall_ms = record.fields::<U64>()?.get(),
                 Kind::Pledges
                 | Kind::Member
+                | Kind::MemberName
                 | Kind::NewMembers
                 | Kind::Clock
                 | Kind::Page
@@ -104,6 +106,7 @@ impl Node {
         self.restore_own(&frame.own);
         self.restore_majority(snapshot)?;
         let stored = self.stored_members(snapshot)?;
+        self.expected = ExpectedMembers::read(&stored, snapshot)?;
         self.members.begin_recall(&self.cx, stored);
         // Apply the pages as a joining node would. The counters are restored afterwards, since nothing was received.
         let counters = self.cx.counters.clone();
@@ -215,6 +218,7 @@ impl Node {
                 Kind::Log => self.states.restore_log(&record.fields()?),
                 Kind::Removal => self.states.restore_removal(&mut self.cx, &record.fields()?),
                 Kind::Begin
+                | Kind::MemberName
                 | Kind::NewMembers
                 | Kind::Clock
                 | Kind::Own

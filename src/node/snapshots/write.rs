@@ -108,7 +108,7 @@ const fn snapshot_len(entries: usize, bytes: usize, logs: usize, members: usize)
     content
         + (content / PAGE_BYTES + entries / 200) * page
         + logs * (page + RECORD_HEAD + size_of::<RawLog>())
-        + members * (RECORD_HEAD + size_of::<RawMember>() + size_of::<u64>())
+        + members * (2 * RECORD_HEAD + size_of::<RawMember>() + size_of::<u64>() + NAME_MAX)
         + FRAME_LEN_MAX
 }
 
@@ -248,6 +248,7 @@ impl Node {
                 };
                 let absent_since = self.absent_since(&known, wall_ms).map(u64::to_le_bytes);
                 put(out, Kind::Member, &[member.as_bytes(), absent_since.as_slice().as_flattened()]);
+                self.write_member_name(&known, out);
             }
             Step::Rumors(cursor) => {
                 budget.spend(Budget::SEARCH);

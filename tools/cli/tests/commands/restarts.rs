@@ -157,3 +157,33 @@ fn a_failure_is_reported_after_a_rolling_restart() {
     assert_eq!(agents[2].ask(&["remove", "lost"]).code, 0);
     agents.iter().for_each(|agent| until("it is removed", || !problems(agent).concat().contains("lost")));
 }
+
+#[test]
+fn a_member_that_misses_the_restart_of_all_is_named() {
+    let dir = scratch("unreturned");
+    let start = |name: &str, join: &[&str], bind: &str| {
+        let folder = dir.join(name);
+        Agent::start_with(&dir, name, join, &["--data-dir", folder.to_str().expect("a path"), "--bind", bind])
+    };
+    let mut all: [Agent; 3] = join_all(|name, join| start(name, join, "127.0.0.1:0"));
+    assert_eq!(all[0].ask(&["set", "stored", "everywhere", "--wait", "100%"]).code, 0);
+    let name = |agent: &Agent| agent.ask(&["info", "--json"]).json()["name"].as_str().expect("a name").to_owned();
+    let (names, addrs) = (all.each_ref().map(name), all.each_ref().map(|agent| agent.addr.clone()));
+    Agent::signal_all(&all, "KILL");
+    all.iter_mut().for_each(|agent| _ = agent.end());
+
+    let line = format!("1 member has not come back since this agent's start: {}", names[2]);
+    let is_named = |agent: &Agent| agent.ask(&["doctor", "--local"]).stdout.contains(&line);
+    let restart = |nth: usize| start(&names[nth], &[&addrs[0]], &addrs[nth]);
+    // The second start reads the name from a snapshot of the first.
+    for _ in 0..2 {
+        let mut two = [0, 1].map(restart);
+        two.iter().for_each(|agent| until("the member is named", || is_named(agent)));
+        assert_eq!(two[0].ask(&["set", "stored", "again", "--wait", "100%"]).code, 0);
+        Agent::signal_all(&two, "KILL");
+        two.iter_mut().for_each(|agent| _ = agent.end());
+    }
+    let all = [0, 1, 2].map(restart);
+    all[0].wait(&["--members", "3"]);
+    until("the warning ends", || !is_named(&all[0]));
+}

@@ -101,6 +101,7 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     of_seeds(&status.seed_names, Severity::Warning, &mut found);
     of_standing(snapshot, &mut found);
     of_members(status, &snapshot.failed_lately, &mut found);
+    of_unreturned(status, snapshot, &mut found);
     of_links(status, &monitor.linked_zones, &mut found);
     of_data(status, &mut found);
     of_folder(snapshot, monitor, &mut found);
@@ -295,6 +296,20 @@ fn of_members(status: &Status, failed_lately: &[String], found: &mut Found) {
             "suspected",
             format!("{are} suspected to have failed: {}", named(&suspects)),
             "Wait some seconds: a suspect either answers or is declared dead",
+        );
+    }
+}
+
+/// Finds the members of the data folder that have not come back. After a restart of all others, no table has them.
+fn of_unreturned(status: &Status, snapshot: &Snapshot, found: &mut Found) {
+    let is_unreported = |name: &&String| !snapshot.failed_lately.contains(name);
+    let names: Vec<String> = snapshot.unreturned.iter().filter(is_unreported).cloned().collect();
+    if !names.is_empty() && status.agent.phase == "joined" && status.agent.uptime_s < 3_600.0 {
+        found.add(
+            Severity::Warning,
+            "missing",
+            format!("{} not come back since this agent's start: {}", have(&names), named(&names)),
+            "Start it again. If it is not needed any more, do nothing: this line ends an hour after the start",
         );
     }
 }

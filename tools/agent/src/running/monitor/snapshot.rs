@@ -45,6 +45,8 @@ pub struct Snapshot {
     pub conflicts: Conflicts,
     /// The members that have failed within the last hour and not come back.
     pub failed_lately: Vec<String>,
+    /// The names, or else the addresses, of the members in the data folder that have not come back since the start.
+    pub unreturned: Vec<String>,
     /// The data folder, if the agent has one.
     pub storage: Option<Storage>,
     /// The member for which a fold of the shared keys waits.
@@ -76,6 +78,7 @@ impl Snapshot {
             suspicions: if answers && is_any_suspected { handle.suspicions().unwrap_or_default() } else { Vec::new() },
             conflicts: if answers { conflicts.still(shared) } else { conflicts.last() },
             failed_lately: shared.failures.names(),
+            unreturned: if answers { unreturned(handle) } else { Vec::new() },
             storage: storage::described(handle),
             fold_waits_for: if answers { folds::described(handle).and_then(|it| it.waits_for) } else { None },
             stranded: handle.stranded().map(Into::into),
@@ -99,4 +102,12 @@ impl Snapshot {
             |member: &Member| if self.unreachable.contains(&member.id) { "unreachable" } else { member.state.name() };
         self.members.iter().map(move |member| (member, state(member)))
     }
+}
+
+/// Returns the members in the data folder that have not come back, by name or else by address.
+fn unreturned(handle: &bruit::net::Handle) -> Vec<String> {
+    let all = handle.unreturned_members().unwrap_or_default().into_iter();
+    let mut all: Vec<_> = all.map(|it| it.name.map_or_else(|| it.addr.to_string(), |name| name.to_string())).collect();
+    all.sort();
+    all
 }
