@@ -1,5 +1,6 @@
 //! Tests one round of an event loop with a single node. The tests run the loop step by step, at times that they choose.
 
+use std::cell::Cell;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -291,33 +292,48 @@ fn a_round_writes_a_bounded_number_of_datagrams() {
     }
 }
 
-/// The rule for admission runs while the loop receives. It keeps the processor busy, or only takes time.
+/// The rule for admission runs while the loop receives. It takes 150 ms by the clock, which the processor's time of the test
+/// counts or does not.
 #[test]
-#[cfg(target_os = "linux")]
 fn only_processor_time_makes_a_round_long() {
-    fn processor_time() -> Duration {
-        nix::time::clock_gettime(nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID).expect("Linux has it").into()
-    }
-    let work = || {
-        let began = processor_time();
-        while processor_time() - began < Duration::from_millis(150) {}
-    };
-    let notices = [work, || std::thread::sleep(Duration::from_millis(150))].map(|delay: fn()| {
+    const DELAY: Duration = Duration::from_millis(150);
+    thread_local!(static USED: Cell<Duration> = const { Cell::new(Duration::ZERO) });
+    for (used, expected) in [(DELAY, (1, Some("receiving"))), (Duration::ZERO, (0, None))] {
         let once = std::sync::Once::new();
         let rule = move |_: &bruit::Applicant<'_>| {
-            once.call_once(delay);
+            once.call_once(|| {
+                std::thread::sleep(DELAY);
+                USED.set(used);
+            });
             true
         };
-        let node = joined(local_builder("a", "long").admit(rule));
-        let _other = joined(local_builder("b", "long").seed(node.local_addr()));
-        // The first answer may come from the long round itself.
-        let counted = [(); 2].map(|()| node.folding().map(|_| io(&node.stats(), "long_rounds")))[1];
+        let bind = ([127, 0, 0, 1], 0).into();
+        let params = params_with(&Config::new(Profile::Local), &Limits::for_members(4)).with_admit(rule);
+        let identity = identity("a", "round", bind, BootId::from_u64(1));
+        let (mut a, node) = Loop::new(params, &identity, &[], &Options { bind, ..defaults() }).expect("a free port");
+        let (mut b, _other) = looped("bb", &[node.local_addr()]);
+        USED.set(Duration::ZERO);
+        a.set_processor_time(|| USED.get());
+        a.begin();
+        let mut now = b.begin();
+        for _ in 0..1_000 {
+            // Each round begins by the real clock, since it is measured by that.
+            [&mut a, &mut b].into_iter().for_each(|looped| looped.wake(0));
+            now = a.step(now).and_then(|now| b.step(now)).expect("nothing is waited for");
+            if a.node(0).members().count() == 2 {
+                break;
+            }
+        }
+        assert_eq!(a.node(0).members().count(), 2);
         let mut notices = std::iter::from_fn(|| node.next_notice(Duration::ZERO));
-        let job = notices.find_map(|notice| if let Notice::LongRounds { job, .. } = notice { Some(job) } else { None });
-        assert!(job.is_none() || counted.is_ok_and(|count| count > 0));
-        job
-    });
-    assert_eq!(notices, [Some("receiving"), None]);
+        let found = notices.find_map(|notice| match notice {
+            Notice::LongRounds { count, job, .. } => Some((count, Some(job))),
+            _ => None,
+        });
+        assert_eq!(found.unwrap_or_default(), expected);
+        round(&mut a, now);
+        assert_eq!(io(&node.stats(), "long_rounds"), u64::from(expected.0));
+    }
 }
 
 /// Runs the loop until `call` returns on another thread. Returns the most entries that a round has touched.

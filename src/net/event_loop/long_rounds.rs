@@ -2,7 +2,7 @@
 //!
 //! The clock would also count the time for which the host runs other threads, which is no fault of a job. But reading
 //! the processor time is a system call. So it is read at most once in a millisecond, after the round has sent its
-//! datagrams, and the jobs are compared by the clock.
+//! datagrams, and after a job that has taken that long by the clock.
 
 use core::time::Duration;
 
@@ -47,22 +47,28 @@ impl Job {
     }
 }
 
-/// Measures the jobs of one round by the clock. Only a job that has had something to do ends a lap.
+/// Measures the jobs of one round. Only a job that has had something to do ends a lap.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Laps {
     /// The end of the last lap.
     pub ended: Instant,
     longest: (Span, Job),
+    processor_time: ProcessorTime,
 }
 
 impl Laps {
-    pub(crate) const fn new(began: Instant) -> Self {
-        Self { ended: began, longest: (Span::ZERO, Job::Receiving) }
+    pub(crate) const fn new(began: Instant, processor_time: ProcessorTime) -> Self {
+        Self { ended: began, longest: (Span::ZERO, Job::Receiving), processor_time }
     }
 
     /// Notes that a job has ended.
     pub(crate) fn end(&mut self, now: Instant, job: Job) {
-        let took = now.since(core::mem::replace(&mut self.ended, now));
+        let mut took = now.since(core::mem::replace(&mut self.ended, now));
+        if took > READ_EVERY
+            && let Some(used) = self.processor_time.refresh(now)
+        {
+            took = took.min(used);
+        }
         if took > self.longest.0 {
             self.longest = (took, job);
         }
@@ -74,23 +80,31 @@ impl Laps {
     }
 }
 
-/// The last reading of the processor time of an event loop's thread, and when it was made.
-#[derive(Debug, Default)]
-pub(crate) struct ProcessorTime(Option<(Instant, Duration)>);
+/// The processor time of an event loop's thread.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProcessorTime {
+    read: fn() -> Duration,
+    /// The last reading, and when it was made.
+    last: Option<(Instant, Duration)>,
+}
 
 impl ProcessorTime {
-    /// Calls `read` unless the last reading is recent. Returns the processor time since that reading.
-    pub(crate) fn refresh(&mut self, now: Instant, read: impl FnOnce() -> Duration) -> Option<Span> {
-        if self.0.is_some_and(|(at, _)| now.since(at) < READ_EVERY) {
+    pub(crate) const fn new(read: fn() -> Duration) -> Self {
+        Self { read, last: None }
+    }
+
+    /// Reads the processor time unless the last reading is recent. Returns the processor time since that reading.
+    pub(crate) fn refresh(&mut self, now: Instant) -> Option<Span> {
+        if self.last.is_some_and(|(at, _)| now.since(at) < READ_EVERY) {
             return None;
         }
-        let used = read();
-        self.0.replace((now, used)).map(|(_, before)| used.saturating_sub(before).into())
+        let used = (self.read)();
+        self.last.replace((now, used)).map(|(_, before)| used.saturating_sub(before).into())
     }
 
     /// Notes the end of a round. Returns its processor time if it was long.
-    pub(crate) fn end_round(&mut self, began: Instant, now: Instant, read: impl FnOnce() -> Duration) -> Option<Span> {
-        Some(self.refresh(now, read)?.min(now.since(began))).filter(|took| *took > LONG)
+    pub(crate) fn end_round(&mut self, began: Instant, now: Instant) -> Option<Span> {
+        Some(self.refresh(now)?.min(now.since(began))).filter(|took| *took > LONG)
     }
 }
 
@@ -130,7 +144,19 @@ impl LongRounds {
 
 #[cfg(test)]
 mod tests {
+    use core::cell::Cell;
+
     use super::*;
+
+    thread_local! {
+        static USED_MS: Cell<u64> = const { Cell::new(0) };
+        static READINGS: Cell<u32> = const { Cell::new(0) };
+    }
+
+    fn read() -> Duration {
+        READINGS.set(READINGS.get() + 1);
+        Duration::from_millis(USED_MS.get())
+    }
 
     fn at(millis: u64) -> Instant {
         Instant::ZERO + Span::millis(millis)
@@ -146,25 +172,35 @@ mod tests {
             (2, 500, None, "the thread has worked outside of the round"),
         ];
         for (clock, used, expected, reason) in cases {
-            let mut time = ProcessorTime::default();
-            assert_eq!(time.refresh(at(0), || Duration::from_secs(7)), None);
-            let took = time.end_round(at(1_000), at(1_000 + clock), || Duration::from_millis(7_000 + used));
+            let mut time = ProcessorTime::new(read);
+            USED_MS.set(7_000);
+            assert_eq!(time.refresh(at(0)), None);
+            USED_MS.set(7_000 + used);
+            let took = time.end_round(at(1_000), at(1_000 + clock));
             assert_eq!(took, expected.map(Span::millis), "{reason}");
         }
     }
 
     #[test]
     fn short_rounds_read_the_processor_time_once_in_a_millisecond() {
-        let (mut time, mut readings) = (ProcessorTime::default(), 0);
+        let mut time = ProcessorTime::new(read);
         for nth in 0..1_000 {
             let began = Instant::ZERO + Span::micros(10 * nth);
-            let read = || {
-                readings += 1;
-                Duration::ZERO
-            };
-            assert_eq!(time.end_round(began, began + Span::micros(10), read), None);
+            assert_eq!(time.end_round(began, began + Span::micros(10)), None);
         }
-        assert_eq!(readings, 10);
+        assert_eq!(READINGS.get(), 10);
+    }
+
+    #[test]
+    fn a_job_that_has_waited_for_a_core_is_not_the_longest() {
+        let mut time = ProcessorTime::new(read);
+        time.refresh(at(0));
+        let mut laps = Laps::new(at(0), time);
+        for (ended, used, job) in [(20, 20, Job::Receiving), (500, 21, Job::Views)] {
+            USED_MS.set(used);
+            laps.end(at(ended), job);
+        }
+        assert_eq!(laps.longest(), Job::Receiving);
     }
 
     #[test]

@@ -172,7 +172,7 @@ impl Loop {
             ready: Events::with_capacity(1),
             waker: Arc::new(waker),
             clock: Clock::of_process(),
-            processor_time: ProcessorTime::default(),
+            processor_time: ProcessorTime::new(system::processor_time),
             buffers: Buffers::none(),
             spin: Span::ZERO,
             awake_until: Instant::ZERO,
@@ -267,6 +267,12 @@ impl Loop {
         self.run_pinned_by(system::pin)
     }
 
+    /// Makes the loop ask `read` for the processor time of its thread. So a test does not depend on the machine's load.
+    #[doc(hidden)]
+    pub const fn set_processor_time(&mut self, read: fn() -> core::time::Duration) {
+        self.processor_time = ProcessorTime::new(read);
+    }
+
     /// Like [`Loop::run`], but calls `pin` to choose the processor core. So tests can make that fail.
     ///
     /// # Errors
@@ -353,10 +359,10 @@ impl Loop {
         work: impl FnOnce(&mut Endpoint, &mut Buffers, Instant),
     ) -> Instant {
         let Some(Some(endpoint)) = self.endpoints.get_mut(slot) else { return began };
-        endpoint.laps = Laps::new(began);
+        endpoint.laps = Laps::new(began, self.processor_time);
         work(endpoint, &mut self.buffers, began);
         let now = endpoint.finish_round(began, &mut self.buffers);
-        if let Some(took) = self.processor_time.end_round(began, now, system::processor_time) {
+        if let Some(took) = self.processor_time.end_round(began, now) {
             endpoint.report_long_round(now, took);
         }
         if endpoint.is_over() {
@@ -427,7 +433,7 @@ impl Loop {
             // If another thread waits for this core, let it run. It may be the thread that reads the rumors of this
             // node, or the event loop of a node that has to answer this one.
             std::thread::yield_now();
-            self.processor_time.refresh(now, system::processor_time);
+            self.processor_time.refresh(now);
             now = self.select(Some(Duration::ZERO))?;
         }
         Ok(now)

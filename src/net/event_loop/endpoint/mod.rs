@@ -300,7 +300,7 @@ impl Endpoint {
             calls,
             io: IoCounters::default(),
             histograms: LoopHistograms::default(),
-            laps: Laps::new(started),
+            laps: Laps::new(started, super::long_rounds::ProcessorTime::new(crate::net::system::processor_time)),
             long_rounds: LongRounds::NONE,
             members,
             commands: queues.commands,
