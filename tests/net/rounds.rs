@@ -331,6 +331,8 @@ fn only_processor_time_makes_a_round_long() {
             _ => None,
         });
         assert_eq!(found.unwrap_or_default(), expected);
+        // The first call only asks for the counters, since the loop stands still.
+        drop(node.stats());
         round(&mut a, now);
         assert_eq!(io(&node.stats(), "long_rounds"), u64::from(expected.0));
     }

@@ -85,7 +85,15 @@ fn replayed_datagrams_change_nothing() {
     let replayed: u64 = pair.nodes.iter().map(|node| dropped(node)[1]).sum();
     assert_eq!(replayed, sent.len() as u64);
     let mut buf = [0; MIN_MAX_DATAGRAM];
-    assert!(pair.nodes.iter_mut().all(|node| node.poll_transmit(pair.now, &mut buf).is_none()), "no answers");
+    // A restored machine repeats its counters too. So the member is told once which one it has reached.
+    for host in [0, 1] {
+        if let Some(answer) = pair.nodes[host].poll_transmit(pair.now, &mut buf) {
+            assert!(answer.to == addr(1 - host) && answer.len <= 80, "{answer:?}");
+            pair.nodes[1 - host].receive(pair.now, addr(host), &buf[..answer.len]);
+        }
+    }
+    assert!(pair.nodes.iter().all(|node| node.phase() == bruit::Phase::Joined));
+    assert!(pair.nodes.iter_mut().all(|node| node.poll_transmit(pair.now, &mut buf).is_none()), "no other answers");
 }
 
 #[test]

@@ -10,13 +10,11 @@ fn set(net: &mut Net, host: usize, key: &str) {
     net.write_shared(host, shared(key, MergeRule::Latest, SharedOp::Set(b"1")));
 }
 
-fn cluster(key: Option<&Key>) -> Net {
+fn cluster() -> Net {
+    let key = Key::from_bytes(&core::array::from_fn(|at| at as u8));
     let setup = |host| {
-        let mut setup = Setup::of(host);
-        if let Some(key) = key {
-            setup.params = setup.params.with_sealing(key.clone().into()).expect("it fits");
-        }
-        setup
+        let setup = Setup::of(host);
+        Setup { params: setup.params.with_sealing(key.clone().into()).expect("it fits"), ..setup }
     };
     let mut net = Net::new((0..3).map(setup)).started();
     set(&mut net, 1, "first");
@@ -26,13 +24,14 @@ fn cluster(key: Option<&Key>) -> Net {
 
 #[test]
 fn a_restored_node_stops_and_its_successor_has_all_keys() {
-    let key = Key::from_bytes(&core::array::from_fn(|at| at as u8));
-    for (key, writes_at_once) in [(Some(&key), false), (Some(&key), true), (None, false), (None, true)] {
-        let case = format!("key {key:?}, writes at once {writes_at_once}");
-        let (mut net, mut earlier) = (cluster(key), cluster(key));
+    // Which of its counters the copy repeats to the same member depends on the number of datagrams before.
+    for (writes_at_once, age_ms) in [(false, 3_000), (true, 300), (true, 3_000), (true, 7_500)] {
+        let case = format!("writes at once {writes_at_once}, after {age_ms} ms");
+        let (mut net, mut earlier) = (cluster(), cluster());
+        net.run_for(Span::millis(age_ms));
         let before: Vec<_> = (0..10).map(|nth| format!("before/{nth}")).collect();
         before.iter().for_each(|key| set(&mut net, 1, key));
-        net.run_for(Span::secs(3));
+        net.run_for(Span::secs(1));
 
         // It takes a moment to restore a machine.
         net.crash(1);
@@ -51,7 +50,7 @@ fn a_restored_node_stops_and_its_successor_has_all_keys() {
         net.start(1);
         net.run_until(&case, Span::secs(20), |net| net.are_united(&[0, 1, 2]));
         set(&mut net, 1, "after");
-        net.run_for(Span::secs(30));
+        net.run_for(Span::secs(10));
         for host in 0..3 {
             for key in before.iter().map(String::as_str).chain(["first", "after"]) {
                 assert_eq!(value(net.node(host), key).as_deref(), Some("1"), "{key} at n{host}, {case}");

@@ -246,9 +246,13 @@ impl Members {
             self.on_unopened(cx, sender.addr, datagram);
         }
         let sections = Sections::check_all(body?, check_extension)?;
-        let counter = u64::from(binding.counter_high) << 32 | u64::from(datagram.header.counter);
-        self.counter_watch.check(cx, &self.table, sender, counter);
         let (Some(key), Some(sealer)) = (key, &mut self.sealer) else { return Ok(Some(sections)) };
+        let counter = u64::from(binding.counter_high) << 32 | u64::from(datagram.header.counter);
+        // A page of a copy would remove the writes that it lacks. If the datagram was only late, repair brings the page again.
+        let is_page = |section| matches!(section, Section::StatePage(_));
+        if self.counter_watch.check(cx, &self.table, sender, counter) && sections.into_iter().any(is_page) {
+            return Err(SealDrop::Replayed.into());
+        }
         match sealer.check(cx, &self.table, datagram, sender, counter, sections)? {
             Checked::Fresh { cookie } => {
                 if let Some(cookie) = cookie {

@@ -174,7 +174,7 @@ fn a_member_that_misses_the_restart_of_all_is_named() {
 
     let line = format!("1 member has not come back since this agent's start: {}", names[2]);
     let is_named = |agent: &Agent| agent.ask(&["doctor", "--local"]).stdout.contains(&line);
-    let restart = |nth: usize| start(&names[nth], &[&addrs[0]], &addrs[nth]);
+    let restart = |nth: usize| start(&names[nth], &[], &addrs[nth]);
     // The second start reads the name from a snapshot of the first.
     for _ in 0..2 {
         let mut two = [0, 1].map(restart);
