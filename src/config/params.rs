@@ -278,9 +278,12 @@ impl Params {
     ///
     /// # Errors
     /// If [`Limits::rumor_payload`] is so high that the longest rumor does not fit into a sealed datagram. A sealed
-    /// datagram has 8 bytes less for rumors than an unsealed one.
-    pub fn with_sealing(self, sealing: Sealing) -> Result<Self, ConfigError> {
-        check_payload(self.max_datagram - OVERHEAD_SEALED, &self.limits)?;
+    /// datagram has 16 bytes less for rumors than an unsealed one. A limit that is at most 8 bytes too high is lowered.
+    pub fn with_sealing(mut self, sealing: Sealing) -> Result<Self, ConfigError> {
+        // Stored configurations may have the highest limit of a seal without a salt.
+        let room = self.max_datagram - OVERHEAD_SEALED;
+        check_payload(room + size_of::<crate::seal::Salt>(), &self.limits)?;
+        self.limits.rumor_payload = self.limits.rumor_payload.min((room - RUMOR_OVERHEAD) as u32);
         Ok(Self { sealing: Some(sealing), ..self })
     }
 
