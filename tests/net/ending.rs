@@ -49,7 +49,7 @@ fn no_write_slips_between_the_handover_and_the_farewell() {
         assert_eq!(b.shutdown(PATIENCE), Shutdown::Left { told: 1 });
         adder.join().expect("no panic")
     });
-    until("all additions count", || a.get("hits").is_some_and(|hits| hits == &*added.to_string()));
+    until("all additions count", || a.get("hits").is_some_and(|hits| hits == *added.to_string()));
 }
 
 #[test]

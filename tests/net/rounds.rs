@@ -11,7 +11,7 @@ use bruit::{BootId, Class, Config, Input, Instant, Limits, Notice, Order, Profil
 use bruit::{SharedOp, SharedWrite};
 
 use crate::common::params::{identity, params_with};
-use crate::common::real::{defaults, io, joined, local_builder};
+use crate::common::real::{defaults, io};
 use crate::common::waiting::PATIENCE;
 
 /// The number of pings that a probe sends if its target is the only other member. After the last one, the node

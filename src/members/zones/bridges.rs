@@ -52,7 +52,7 @@ fn choose_bridges(
 
 impl Topology<'_> {
     /// Returns the members that forward this node's data within the zone at index `at`. Only far zones have any.
-    pub(super) fn bridges_to(&self, cx: &Context, at: usize) -> ArrayVec<MemberSlot, BRIDGES> {
+    pub(crate) fn bridges_to(&self, cx: &Context, at: usize) -> ArrayVec<MemberSlot, BRIDGES> {
         if !self.zones.is_far_zone(at) {
             return ArrayVec::new_const();
         }
@@ -173,11 +173,6 @@ impl Members {
     /// Returns the members that forward this node's data within the other large zones (its bridges).
     pub(crate) fn bridges(&mut self, cx: &Context) -> Bridges {
         self.bridges_where(cx, |_| true)
-    }
-
-    /// Like [`Self::bridges`], but does not keep a new choice.
-    pub(crate) fn present_bridges(&self, cx: &Context) -> impl Iterator<Item = MemberSlot> {
-        (0..self.zones.all().len()).flat_map(move |at| self.topology().bridges_to(cx, at))
     }
 
     /// Returns the members that forward for this node in those zones where such a member was silent since the last

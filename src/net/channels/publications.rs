@@ -304,7 +304,7 @@ mod tests {
                 let (count, topic) = (contents.count, contents.last_topic());
                 publications.remove_first(count, len, topic);
             }
-            assert!(queued.is_empty() && publications.is_empty() && publications.len() == 0);
+            assert_eq!((queued.len(), publications.is_empty(), publications.len()), (0, true, 0));
         }
         assert_eq!(longest, 64);
     }

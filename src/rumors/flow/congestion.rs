@@ -264,7 +264,7 @@ mod tests {
                 sent += 1;
             }
             let (stamp, (millis, lost)) = (link.poll(now), path(sent));
-            now = now + Span::millis(millis);
+            now += Span::millis(millis);
             received += sent - lost;
             link.on_ack(now, &RawAck { stamp, received: received.into(), is_answer: 1 });
         }

@@ -35,7 +35,7 @@ impl Origins {
         }
         // Each origin sends its rumors to the other zones itself.
         if is_own(cx, record.id, record.boot) && members.zones.uses_bridges() {
-            targets.extend(members.present_bridges(cx));
+            targets.extend((0..members.zones.all().len()).flat_map(|zone| members.topology().bridges_to(cx, zone)));
         }
         targets
     }
