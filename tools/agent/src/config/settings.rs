@@ -185,7 +185,8 @@ impl Settings {
             lock_memory: false,
             dscp: Dscp::default(),
             protocol: Config::new(profile.base()),
-            limits: Limits::default(),
+            // A client that waits for each answer makes a batch of each rumor.
+            limits: Limits { rumors: 32_768, ..Limits::default() },
             net: Options::default(),
             zones: ZoneSettings::default(),
         }
