@@ -2,7 +2,7 @@
 
 use crate::bounded::Ring;
 use crate::config::Limits;
-use crate::types::{NodeId, Topic};
+use crate::types::{Instant, NodeId, Topic};
 
 /// The room for reports, beyond two deliveries of each batch. One step of giving up rumors makes fewer.
 const REPORTS_MAX: usize = 512;
@@ -58,6 +58,8 @@ pub(crate) struct Deliveries {
     /// What was lost in front of the first entry.
     missed: Missed,
     pub position: Option<Position>,
+    /// The time at which rumors were last queued while the queue was empty.
+    pub filled_at: Instant,
 }
 
 const fn capacity(limits: &Limits) -> usize {
@@ -66,7 +68,12 @@ const fn capacity(limits: &Limits) -> usize {
 
 impl Deliveries {
     pub(super) fn new(limits: &Limits) -> Self {
-        Self { ring: Ring::new(capacity(limits)), missed: Missed::default(), position: None }
+        Self {
+            ring: Ring::new(capacity(limits)),
+            missed: Missed::default(),
+            position: None,
+            filled_at: Instant::EARLIEST,
+        }
     }
 
     pub(super) const fn memory_bytes(limits: &Limits) -> usize {

@@ -266,7 +266,8 @@ impl Rumors {
         let index = self.store.push(&new);
         // A member that only supplies missing rumors does not become the parent in a stream's tree.
         self.note_batch(cx, members, &new, sender.filter(|_| !was_missing).map(|slot| Via { slot, hops }));
-        if follows_gap {
+        // An answer to a request shows no loss on the link.
+        if follows_gap && (batch.asks || !was_missing) {
             self.note_overtaken(cx, members, origin, sender, first);
         }
         self.deliver(cx, index, audience);

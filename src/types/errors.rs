@@ -212,6 +212,12 @@ impl fmt::Display for Refusal {
                     "the payload has {got} bytes, and the limit is {max}; shorten it, or raise limits.rumor_payload"
                 )
             }
+            Self::RumorsWait { class, retained: 0 } => write!(
+                f,
+                "the {} rumor is refused: the store is full, and its oldest rumor still has to be sent; publish more \
+                 slowly, or raise limits.rumors, limits.rumor_bytes or bytes_per_second",
+                class.name()
+            ),
             Self::RumorsWait { class, retained } => write!(
                 f,
                 "the {} rumor is refused: most members have not confirmed the last {retained} rumors yet, because they \

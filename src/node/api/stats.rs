@@ -106,7 +106,7 @@ impl Node {
             ("book", self.members.former.forgotten_len(), limits.book),
             ("origins", self.rumors.origins.len().min(limits.origins), limits.origins),
             ("rumors", self.rumors.store.len(), limits.rumors),
-            ("rumor_bytes", self.rumors.store.bytes_used(), limits.rumor_bytes),
+            ("rumor_bytes", self.rumors.store.bytes_used().min(limits.rumor_bytes), limits.rumor_bytes),
             ("topics", self.rumors.subscriptions.len(), limits.topics),
             ("state_owners", state_owners, limits.state_owners.max(state_owners)),
             ("state_keys", state_keys, limits.state_keys.max(state_keys)),

@@ -123,10 +123,12 @@ impl Node {
         debug_assert!(len <= room, "no datagram is longer than the path permits");
         debug_assert!(!is_immediate || len <= MIN_MAX_DATAGRAM, "probes fit every path");
         debug_assert!(!matches!(message, Message::PaddedPing { .. }) || len == room, "its ack proves a length");
-        // Polls and reports never wait, but the rumors that cause them make up for that.
         let is_of_link = matches!(message, Message::Poll { .. } | Message::Report { .. });
-        if !is_immediate && !self.is_free(message) || is_of_link && !self.cx.params.has_default_budgets {
+        if !is_immediate && !self.is_free(message) {
             self.cx.budgets.bytes.take(now, len as u32);
+        } else if is_of_link && !self.cx.params.has_default_budgets {
+            // Polls and reports never wait, but the rumors that cause them make up for that.
+            let _is_paid = self.cx.budgets.bytes.spend(now, len as u32);
         }
         self.cx.counters.datagrams_sent += 1;
         self.cx.counters.bytes_sent += len as u64;

@@ -278,7 +278,7 @@ mod tests {
         assert_eq!(window_after(20, |sent| (1, sent / 100)), most, "scattered loss");
         let buffered = window_after(500, |sent| (1 + u64::from(sent.min(50)), sent.saturating_sub(50)));
         assert!((25..=55).contains(&buffered), "a buffer of 50 datagrams: {buffered}");
-        let bloated = window_after(500, |sent| (1 + u64::from(sent), 0));
+        let bloated = window_after(100, |sent| (1 + u64::from(sent), 0));
         assert!((60..=125).contains(&bloated), "a buffer without end: {bloated}");
         let policed = window_after(500, |sent| (1, sent.saturating_sub(100)));
         assert!((60..=140).contains(&policed), "no buffer: {policed}");

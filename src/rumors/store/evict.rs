@@ -45,7 +45,9 @@ impl Rumors {
     /// Returns how much a batch is needed, if a new one of the origin `newcomer` wants its room.
     pub(crate) fn need_of(&self, cx: &Context, batch: &Stored, newcomer: Option<OriginSlot>) -> Need {
         let is_own = batch.hops == 0;
-        if batch.held || is_own && !self.flow.own.is_released(batch.first) {
+        // A reader that keeps up has had no chance to take it.
+        let is_just_due = batch.unread > 0 && cx.deliveries.filled_at == cx.now();
+        if batch.held || is_just_due || is_own && !self.flow.own.is_released(batch.first) {
             return Need::MustStay;
         }
         if !is_recent(cx, batch) {
