@@ -107,7 +107,6 @@ pub fn chain(meter: &mut dyn Meter, count: u32) -> Network<'_> {
             set(network, 2, &nth.to_le_bytes(), None);
         }
     };
-    // The writer of an expired value unsets those before it.
     let held = |network: &Network<'_>, number| {
         network.node(number).shared_contributions(b"leader").filter(|held| !held.absent).count() as u32
     };
@@ -117,7 +116,8 @@ pub fn chain(meter: &mut dyn Meter, count: u32) -> Network<'_> {
     network.phase = "the last value expires";
     set(&mut network, 1, b"last", Some(Span::millis(100)));
     network.run(200);
-    assert!((0..3).all(|number| held(&network, number) == 0));
+    // They stay hidden while a value that they have overwritten has not arrived.
+    assert!((0..3).all(|number| network.node(number).merged(b"leader").is_none()));
     network.phase = "they set it again";
     in_turn(&mut network);
     (network.phase, network.cut) = ("a member returns that has missed the expiry", 1);

@@ -79,6 +79,8 @@ fn pass_on(network: &mut Network<'_>, ids: impl Iterator<Item = (u32, u64)>, pay
 
 fn receive_rumors(network: &mut Network<'_>, limits: &Limits) {
     let (window, count) = (u64::from(limits.rumor_window), u64::from(limits.rumors));
+    // So many batches may wait for earlier ones.
+    let held = count.min(8_192) / 2;
     let delivered = |network: &Network<'_>| network.node(0).counters().rumors_delivered;
     network.phase = "origins publish at once, and are forgotten";
     for first in [1_000_000, 2_000_000] {
@@ -89,16 +91,16 @@ fn receive_rumors(network: &mut Network<'_>, limits: &Limits) {
     assert_eq!((before, network.node(0).counters().origins_forgotten), (2 * u64::from(limits.origins), before));
 
     network.phase = "a gap closes in front of many rumors";
-    pass_on(network, (1..=window / 2).rev().map(|sequence| (0, sequence)), b"x");
+    pass_on(network, (1..=held / 2).rev().map(|sequence| (0, sequence)), b"x");
     network.run(1_000);
-    assert_eq!(delivered(network), before + window / 2);
+    assert_eq!(delivered(network), before + held / 2);
     network.phase = "every second rumor is lost, and the window jumps or the gaps expire";
     for origin in [1, 2] {
-        pass_on(network, (1..=window).step_by(2).map(|sequence| (origin, sequence)), b"x");
+        pass_on(network, (1..=held).step_by(2).map(|sequence| (origin, sequence)), b"x");
     }
     pass_on(network, [(1, 3 * window)].into_iter(), b"x");
     network.run(200_000);
-    assert_eq!(delivered(network), before + 3 * window / 2);
+    assert_eq!(delivered(network), before + 3 * held / 2);
     assert_eq!(network.node(0).counters().rumors_lost, 3 * window - 1, "all that have not arrived, and the last");
 
     network.phase = "long rumors evict empty ones";

@@ -259,7 +259,7 @@ fn invalid_values_are_refused() {
         (Kind::Cookie, 84, 4, "no such status"),
         (Kind::Cookie, 85, 4, "no such state"),
         (Kind::Cookie, 85, 255, "nothing held, and yet a number"),
-        (Kind::Cookie, 86, 2, "neither ready nor not"),
+        (Kind::Cookie, 86, 4, "no such flag"),
         (Kind::Cookie, 87, 2, "neither imported nor not"),
         (Kind::PageRequest, 20, 0, "no page wanted"),
         (Kind::PageRequest, 21, 1, "reserved"),

@@ -20,8 +20,15 @@ const PINGS: u64 = 5;
 /// The delay of the event loop in a test. It is longer than any ack may take, but too short for the node to notice
 /// that it was held up. After a longer delay, the node would wait before it declares a member dead.
 const HELD_UP: Span = Span::millis(150);
-/// The number of publications that one round takes.
-const PUBLICATIONS_PER_ROUND: u64 = 256;
+/// The number of batches that one round takes.
+const BATCHES_PER_ROUND: u64 = 256;
+
+/// Queues rumors whose classes alternate, so that each is a batch of its own.
+fn queue_batches(handle: &Handle, count: u64) {
+    for class in [Class::Normal, Class::Urgent].into_iter().cycle().take(count as usize) {
+        assert_eq!(handle.try_publish(Topic::from_u64(1), class, b"x").map(drop), Ok(()));
+    }
+}
 
 fn looped(name: &str, seeds: &[SocketAddr]) -> (Loop, Handle) {
     let bind = ([127, 0, 0, 1], 0).into();
@@ -85,18 +92,15 @@ fn publications_of_one_round_share_datagrams() {
     let ([(mut a, publisher), (mut b, reader)], now) = two();
     let subscription = Input::Subscribe { topic: None, order: Order::Arrival };
     assert_eq!(b.node(0).handle_input(now, subscription), Ok(()));
-    let (all, first) = (PUBLICATIONS_PER_ROUND + 10, PUBLICATIONS_PER_ROUND);
+    let all = 266;
     for _ in 0..all {
         assert_eq!(publisher.try_publish(Topic::from_u64(1), Class::Urgent, b"x").map(drop), Ok(()));
     }
     let before = a.io(0, "sent");
     round(&mut a, now);
-    assert_eq!(a.io(0, "rumors_taken"), first);
-    let datagrams = a.io(0, "sent") - before;
-    assert!((1..=12).contains(&datagrams), "{first} rumors in {datagrams} datagrams");
-    // Nothing wakes the node again: it continues because it has not taken all publications.
-    a.step(now).expect("nothing is waited for");
     assert_eq!(a.io(0, "rumors_taken"), all);
+    let datagrams = a.io(0, "sent") - before;
+    assert!((1..=3).contains(&datagrams), "{all} rumors in {datagrams} datagrams");
     round(&mut b, now);
     assert_eq!(std::iter::from_fn(|| reader.next_rumor(Duration::ZERO)).count() as u64, all);
 }
@@ -227,16 +231,14 @@ fn a_snapshot_ends_under_steady_writes_in_bounded_steps() {
 #[test]
 fn a_handover_takes_the_publications_before_it_in_several_rounds() {
     let (mut a, handle, now) = filled(16, None);
-    for _ in 0..2_000 {
-        assert_eq!(handle.try_publish(Topic::from_u64(1), Class::Urgent, b"x").map(drop), Ok(()));
-    }
+    queue_batches(&handle, 2_000);
     std::thread::scope(|scope| {
         let caller = scope.spawn(|| handle.hand_over(Duration::from_secs(60)));
         std::thread::sleep(Duration::from_millis(50));
         while a.node(0).handover().is_none() {
             let before = a.io(0, "rumors_taken");
             round(&mut a, now);
-            assert!(a.io(0, "rumors_taken") - before <= 2 * PUBLICATIONS_PER_ROUND);
+            assert!(a.io(0, "rumors_taken") - before <= 2 * BATCHES_PER_ROUND);
         }
         assert_eq!(a.io(0, "rumors_taken"), 2_000);
         drop(a);
@@ -258,11 +260,11 @@ fn a_failed_handover_does_not_prevent_that_of_a_later_leave() {
 #[test]
 fn publications_that_wait_when_the_node_ends_count_as_unsent() {
     let (mut a, handle, now) = filled(16, None);
-    (0..2_000).for_each(|_| assert_eq!(handle.try_publish(Topic::from_u64(1), Class::Urgent, b"x").map(drop), Ok(())));
+    queue_batches(&handle, 2_000);
     handle.stop();
     round(&mut a, now);
     assert!(handle.wait_stopped(PATIENCE));
-    assert!(u64::from(handle.unsent_rumors()) >= 2_000 - PUBLICATIONS_PER_ROUND);
+    assert!(u64::from(handle.unsent_rumors()) >= 2_000 - BATCHES_PER_ROUND);
 }
 
 #[test]
@@ -282,14 +284,16 @@ fn a_round_writes_a_bounded_number_of_datagrams() {
         assert_eq!(a.node(0).handle_input(now, Input::Publish(rumor)), Ok(()));
     }
     let first = a.io(0, "sent");
-    // The call makes the loop take the output of the node. Afterwards nothing wakes it.
+    // The call makes the loop take the output of the node. Afterwards the acks of the other node wake it.
     let _ = seen.try_publish(Topic::from_u64(1), Class::Urgent, b"x");
-    while a.io(0, "sent") - first < u64::from(RUMORS) {
+    for _ in 0..RUMORS {
         let before = a.io(0, "sent");
-        a.step(now).expect("nothing is waited for");
+        round(&mut a, now);
         let sent = a.io(0, "sent") - before;
-        assert!((1..400).contains(&sent), "{sent} datagrams after {}", before - first);
+        assert!(sent < 400, "{sent} datagrams after {}", before - first);
+        round(&mut b, now);
     }
+    assert!(a.io(0, "sent") - first >= u64::from(RUMORS));
 }
 
 /// The rule for admission runs while the loop receives. It takes 150 ms by the clock, which the processor's time of the test

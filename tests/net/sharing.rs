@@ -133,7 +133,7 @@ fn nodes_of_a_loop_share_buffers() {
     let memory = |node: &Handle| node.info().memory_bytes;
     let batch = 2 * Options::default().batch * Config::new(Profile::Local).max_datagram as usize;
     assert!(memory(&nodes[0]) - memory(&nodes[1]) > batch, "{} and {}", memory(&nodes[0]), memory(&nodes[1]));
-    let larger = Options { batch: 64, ..on_loopback() };
+    let larger = Options { batch: 2 * Options::default().batch, ..on_loopback() };
     let third = looped.add(local(), &identity("n2"), &[], &larger).expect("a free port");
     assert!(memory(&third) - memory(&nodes[1]) > batch, "as many again");
 }

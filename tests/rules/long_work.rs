@@ -145,8 +145,8 @@ fn offers_to_members_that_have_left_end_in_steps() {
 }
 
 #[test]
-fn held_rumors_are_released_in_steps() {
+fn a_call_releases_only_the_batches_that_may_be_held() {
     let mut meter = histories::Rumors;
     let most = histories::tables(&mut meter, 16_384).calls.iter().map(|call| call.cost).max();
-    assert!(most.is_some_and(|most| (256..=3 * 256).contains(&most)), "{most:?}");
+    assert!(most.is_some_and(|most| (2_048..=4_096).contains(&most)), "{most:?}");
 }

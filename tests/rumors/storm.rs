@@ -57,6 +57,8 @@ fn requests_cover_many_origins() {
     storm(&mut world, others);
     world.run_for(Span::millis(300));
     world.network.heal();
+    // The others have grafted their trees by now.
+    world.observer.asking = (0, 0);
     let all = (NODES - 1) * EACH;
     let has = |world: &Cluster| world.observer.order.get(alone).map_or(0, Vec::len);
     let took = world.run_until(Span::secs(10), |world| has(world) == all as usize);

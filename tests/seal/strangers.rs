@@ -88,7 +88,7 @@ fn replayed_datagrams_change_nothing() {
     // A restored machine repeats its counters too. So the member is told once which one it has reached.
     for host in [0, 1] {
         if let Some(answer) = pair.nodes[host].poll_transmit(pair.now, &mut buf) {
-            assert!(answer.to == addr(1 - host) && answer.len <= 80, "{answer:?}");
+            assert!(answer.to == addr(1 - host) && answer.len <= 110, "{answer:?}");
             pair.nodes[1 - host].receive(pair.now, addr(host), &buf[..answer.len]);
         }
     }

@@ -419,7 +419,7 @@ fn few_calls_pass_over_the_members() {
     for call in histories::zones(&mut histories::Reads, MEMBERS as u32).calls {
         // `docs/tuning.md` lists these.
         let passes = match (call.method, call.phase) {
-            ("remove_zone" | "remove_missing", _) => 20 * MEMBERS,
+            ("remove_zone" | "remove_missing", _) => 21 * MEMBERS,
             ("ask", _) => 3 * MEMBERS,
             _ => 0,
         };

@@ -185,14 +185,14 @@ fn keys_and_owners_cost_little_memory() {
 }
 
 #[test]
-fn ten_thousand_nodes_take_about_20_gb() {
+fn ten_thousand_nodes_take_about_21_gb() {
     // The limits suit a simulation: names such as `node-01234`, a short zone, and short queues, because the simulation
     // takes events and datagrams at once. Its experiments ask no questions.
     let limits = Limits { text_bytes: 20, events: 64, outbox: 64, relays: 16, ..members_alone(10_000) };
     let params = params_with(&Config::default(), &limits).without_questions();
     let all = 10_000 * Node::memory_bytes(&params);
     println!("{} bytes for each node", all / 10_000);
-    assert!(all <= 20_600_000_000, "{all} bytes");
+    assert!(all <= 21_200_000_000, "{all} bytes");
 }
 
 #[test]

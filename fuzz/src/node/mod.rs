@@ -285,7 +285,7 @@ impl Stage {
             _ => {
                 // Leave rarely, because little happens afterwards.
                 if u.ratio(1, 8)? {
-                    self.input(Input::Leave);
+                    self.input(Input::LeaveAtOnce);
                 }
             }
         }

@@ -94,7 +94,8 @@ pub fn port_without_brackets(text: &str) -> Option<(&str, u16)> {
 /// Whether the last part of such a text is a port: the whole is no address, or this host has only the address before that
 /// part. If the host's addresses do not decide it, only the default port is taken for one.
 fn is_meant_as_port(text: &str, host: &str, port: u16) -> bool {
-    let Some(Ok((whole, _))) = parse_ip(text) else { return true };
+    // Linux takes `lo:5000` for an alias of the interface.
+    let Some(Ok((whole, _))) = parse_ip(text).filter(|_| !host.contains('%')) else { return true };
     let is_own = |ip: IpAddr| !ip.is_unspecified() && UdpSocket::bind((ip, 0)).is_ok();
     if port < PORT_MIN {
         return false;

@@ -1,7 +1,7 @@
 //! The keys that begin with `bruit.`. Views hide them, so a program may write only those that bruit itself uses.
 
 use crate::owners::LEAVING;
-use crate::state::{IMPORT_KEY, SharedOp, SharedWrite, Write};
+use crate::state::{IMPORT_KEY, Write};
 use crate::types::Refusal;
 
 /// Whether a key is one by which bruit's tools talk to each other. Views keep them apart, for watches that ask for them.
@@ -15,7 +15,8 @@ pub(crate) fn is_vital(key: &[u8]) -> bool {
     key == LEAVING.as_bytes() || key.starts_with(b"bruit.keyring.")
 }
 
-fn check_visible_or_own(key: &[u8]) -> Result<(), Refusal> {
+/// Refuses a key that views hide, unless bruit itself uses it.
+pub(crate) fn check_visible_or_own(key: &[u8]) -> Result<(), Refusal> {
     if !is_control(key) || is_vital(key) || key == IMPORT_KEY { Ok(()) } else { Err(Refusal::ReservedKey) }
 }
 
@@ -23,12 +24,5 @@ impl Write<'_> {
     /// Refuses a value that nobody would read. A data folder may have one, so it can be removed.
     pub(crate) fn check_not_reserved(&self) -> Result<(), Refusal> {
         if self.value.is_some() { check_visible_or_own(self.key) } else { Ok(()) }
-    }
-}
-
-impl SharedWrite<'_> {
-    /// Like [`Write::check_not_reserved`].
-    pub(crate) fn check_not_reserved(&self) -> Result<(), Refusal> {
-        if self.op == SharedOp::Unset { Ok(()) } else { check_visible_or_own(self.key) }
     }
 }

@@ -29,7 +29,8 @@ pub(crate) mod values;
 mod write;
 pub(crate) mod writer_logs;
 
-use crate::types::{Class, MergeRule};
+use crate::state::keys::reserved::check_visible_or_own;
+use crate::types::{Class, MergeRule, Refusal};
 
 /// An operation on a shared key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,4 +68,11 @@ pub struct SharedWrite<'a> {
     /// checkpoint, and are [dropped](crate::Notice::WriteDropped) when it joins.
     /// A `net::Handle` replaces 0 by the time of its host.
     pub wall_ms: u64,
+}
+
+impl SharedWrite<'_> {
+    /// Refuses a value that nobody would read. A data folder may have one, so it can be unset.
+    pub(crate) fn check_not_reserved(&self) -> Result<(), Refusal> {
+        if self.op == SharedOp::Unset { Ok(()) } else { check_visible_or_own(self.key) }
+    }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use bruit::{Limits, Profile};
+
 use super::{AgentProfile, KEYS, Settings};
 
 /// The keys at the top of the file that should be the same at all members.
@@ -38,17 +40,33 @@ pub fn compared(settings: &Settings) -> Compared {
     keys.map(|key| (key.path.to_owned(), (key.show)(settings))).collect()
 }
 
-/// Returns the compared settings of this profile. Agents tell each other how they differ from these.
+/// Returns the compared settings of a node with this profile and the limits of the library. Agents of all versions tell
+/// each other how they differ from these.
 #[must_use]
 pub fn compared_defaults(profile: impl Into<AgentProfile>) -> Compared {
-    compared(&Settings::of(profile))
+    compared(&Settings { limits: Limits::default(), ..Settings::of(profile) })
+}
+
+/// Whether one value of this key is the default of the library, and the other one that of the agent.
+#[must_use]
+pub fn are_both_defaults(path: &str, one: &str, other: &str) -> bool {
+    let defaults = [compared_defaults(Profile::Lan), compared(&Settings::of(Profile::Lan))];
+    let [library, agent] = defaults.each_ref().map(|all| all.get(path).map(String::as_str));
+    [(library, agent), (agent, library)].contains(&(Some(one), Some(other)))
 }
 
 #[cfg(test)]
 mod tests {
-    use bruit::Profile;
-
     use super::*;
+
+    #[test]
+    fn defaults_of_library_and_agent_are_alike() {
+        assert!(
+            are_both_defaults("limits.rumors", "4096", "32768") && are_both_defaults("limits.rumors", "32768", "4096")
+        );
+        assert!(!are_both_defaults("limits.rumors", "4096", "8192"));
+        assert!(!are_both_defaults("limits.state_keys", "4096", "32768"));
+    }
 
     #[test]
     fn only_settings_of_the_cluster_are_compared() {

@@ -25,7 +25,7 @@ mod zones;
 pub use address::{DEFAULT_PORT, HttpAddr, Seed, socket_addr};
 pub use check::wrong_seed;
 pub use class::RumorClass;
-pub use compared::{Compared, compared, compared_defaults};
+pub use compared::{Compared, are_both_defaults, compared, compared_defaults};
 pub use keys::{KEYS, Key};
 pub use layers::{Environment, Flags, Origin, Resolved, environment, joined_tags, resolve, resolve_with};
 pub use named::named;

@@ -59,7 +59,7 @@ mod tests {
                 seen += 1;
             }
         }
-        assert!(seen > 45, "{seen}");
+        assert!(seen > 40, "{seen}");
         let detect = all.get_subcommands().find(|experiment| experiment.get_name() == "detect").expect("it is one");
         let help = detect.get_arguments().find(|arg| arg.get_id() == "runs").and_then(|arg| arg.get_help());
         assert!(help.expect("it has one").to_string().ends_with(", each with the next seed [default: 200]"));

@@ -67,7 +67,7 @@ fn check(outcome: &Outcome, code: i32, text: &str) {
 }
 
 #[test]
-fn a_full_store_is_named_as_the_obstacle() {
+fn a_full_store_is_no_obstacle() {
     let dir = scratch("keyring-full");
     let file = key_file(&dir, "a.key", &format!("{OLD}{NEW}"));
     let config = file_in(&dir, "a.toml", "[limits]\nstate_keys = 32\n");
@@ -75,11 +75,7 @@ fn a_full_store_is_named_as_the_obstacle() {
     let id = other_key(&a, &present_key(&a));
     (0..32).for_each(|n| check(&a.ask(&["set", &format!("k{n}"), "v"]), 0, ""));
     until("the doctor names the limit", || a.ask(&["doctor", "--local"]).stdout.contains("state_keys is reached"));
-    let use_key = || a.ask(&["keyring", "use", &id, "--timeout", TIMEOUT]);
-    check(&use_key(), 1, "whose store is full: limits.state_keys is 32");
-
-    (0..8).for_each(|n| check(&a.ask(&["unset", &format!("k{n}")]), 0, ""));
-    until("the advice works", || use_key().code == 0);
+    check(&a.ask(&["keyring", "use", &id, "--timeout", TIMEOUT]), 0, "");
     assert_eq!(present_key(&a), id);
 }
 

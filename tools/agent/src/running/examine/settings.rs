@@ -3,7 +3,7 @@
 use bruit::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{AgentProfile, Compared, compared_defaults};
+use crate::config::{AgentProfile, Compared, are_both_defaults, compared_defaults};
 use crate::protocol::examination::{Difference, Group};
 use crate::terminal::output;
 
@@ -60,7 +60,8 @@ impl Description {
         theirs.extend(self.changed.clone());
         let mut differences = Vec::new();
         for (key, here) in own {
-            if let Some(there) = theirs.get(key).filter(|there| *there != here) {
+            if let Some(there) = theirs.get(key).filter(|there| *there != here && !are_both_defaults(key, here, there))
+            {
                 let is_default = own_defaults.get(key) == Some(here) && !self.changed.contains_key(key);
                 let from_profile = is_default && key != "profile";
                 differences.push(Difference {
