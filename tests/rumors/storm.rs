@@ -1,8 +1,10 @@
 //! Lets all members publish at the same time. Each member keeps to its limits for sent traffic, and both rumors and
 //! membership updates still spread (R21, R25, M6).
 
+use bruit::internals::extensions::ExtensionKind;
 use bruit::{Class, Config, Limits, Order, Span};
-use bruit_sim::{Death, Spec};
+use bruit_sim::passing::{body_of, has_code};
+use bruit_sim::{Death, Fate, Spec};
 
 use super::support::{Cluster, publish, subscribers_with};
 
@@ -53,10 +55,16 @@ fn publish_storm_stays_within_budgets() {
 fn requests_cover_many_origins() {
     let (mut world, hosts) = subscribers_with(5, NODES, &Config::default(), &limits(), 0, Order::Arrival);
     let (alone, others) = hosts.split_last().expect("a hundred");
-    world.network.partition(&[&[*alone], others]);
+    // Polls and reports pass. Otherwise the links would keep the rumors until the member answers again.
+    let host = *alone;
+    world.meddle(Some(Box::new(move |passing| {
+        let codes = [ExtensionKind::Poll.code(), ExtensionKind::Report.code()];
+        let is_of_link = has_code(body_of(passing.bytes), |code| codes.contains(&code));
+        if !is_of_link && (passing.from == host || passing.to == Some(host)) { Fate::Drop } else { Fate::Pass }
+    })));
     storm(&mut world, others);
     world.run_for(Span::millis(300));
-    world.network.heal();
+    world.meddle(None);
     // The others have grafted their trees by now.
     world.observer.asking = (0, 0);
     let all = (NODES - 1) * EACH;
