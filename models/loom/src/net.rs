@@ -28,8 +28,6 @@ pub(crate) mod wakeups {
 
     /// Spinning only repeats a read, so a reader tries once and then sleeps.
     pub(crate) mod reader_backoff {
-        pub(crate) use self::spin as spin_and_always_yield;
-
         pub(crate) fn spin<T>(take: impl FnOnce() -> T) -> T {
             take()
         }
