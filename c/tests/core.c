@@ -151,7 +151,7 @@ static void read_large_set(void) {
 static void read_too_late(void) {
     CHECK(bruit_core_publish(cores[0], now, "prices", BRUIT_URGENT, "42", 2) == BRUIT_OK);
     asleep = 1;
-    for (int nth = 0; nth < 3000; nth++) {
+    for (int nth = 0; nth < 5000; nth++) {
         static const char other[1000];
         CHECK(bruit_core_publish(cores[2], now, "other", BRUIT_URGENT, other, sizeof other) == BRUIT_OK);
         run(SECOND / 100);

@@ -136,7 +136,6 @@ impl<S: Slot> SetQueue<S> {
     }
 
     /// Returns the number of slots that wait.
-    #[cfg(feature = "net")]
     #[must_use]
     pub fn len(&self) -> usize {
         self.order.len()

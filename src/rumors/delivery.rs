@@ -126,6 +126,7 @@ impl Rumors {
     }
 
     /// Returns the next delivery. Call this only if [`Self::take_missed`] has just returned `None`.
+    #[cfg(feature = "net")]
     pub(crate) fn next_delivery(&self, cx: &Context) -> Option<Delivery<'_>> {
         Some(match cx.deliveries.first()? {
             Due::Rumors { index, readers, .. } => {

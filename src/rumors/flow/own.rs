@@ -182,6 +182,7 @@ impl OwnWindow {
     }
 
     /// Whether a further rumor of a class would only wait.
+    #[cfg(feature = "net")]
     pub const fn is_full(&self, class: Class) -> bool {
         self.is_blocked && (!matches!(class, Class::Urgent) || self.has_urgent())
     }

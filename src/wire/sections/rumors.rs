@@ -217,6 +217,7 @@ pub fn write_rumor(room: &mut [u8], topic: Option<Topic>, payload: &[u8]) -> usi
 }
 
 /// If the first rumor in `bytes` has a topic, removes it for the header of a batch. The rumor then begins eight bytes later.
+#[cfg(feature = "net")]
 pub fn take_first_topic(bytes: &mut [u8]) -> Option<Topic> {
     let head = u16::from_le_bytes(*bytes.first_chunk()?);
     let rest = bytes.get_mut(RUMOR_HEAD..).filter(|_| head & HAS_TOPIC != 0)?.first_chunk_mut::<8>()?;
