@@ -1,4 +1,4 @@
-//! Section kinds 50 and 51, poll and report: the acks of a [link](crate::rumors::flow), and the progress of streams.
+//! Section kinds 50 and 51, poll and report: the acks of a link, and the progress of streams.
 //!
 //! ```text
 //! poll     0  sender's event loop u8     1  its number of loops u8     2  receiver's event loop u8
