@@ -193,7 +193,7 @@ impl Stamp {
     }
 }
 
-/// A request to publish rumors at a given rate. The agent sends [`Published`](super::measuring::Published) again and again until all are published.
+/// A request to publish rumors at a given rate. The agent sends [`Published`] again and again until all are published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Publishing {
