@@ -38,7 +38,7 @@ pub fn read(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
 pub struct Exposure {
     /// The permissions of the file.
     pub mode: u32,
-    /// What the user can do about it.
+    /// The remedy, for the user.
     pub remedy: String,
 }
 

@@ -43,7 +43,7 @@ const fn reserve(slots: usize, limits: &Limits) -> usize {
 /// The memory that both sides have, besides the ring.
 #[derive(Debug, Default)]
 struct Common {
-    /// What the publishers write for each rumor.
+    /// The fields that publishers write for each rumor.
     queued: CachePadded<Queued>,
     /// The sequence number of the last rumor that the node has accepted.
     published: CachePadded<AtomicU64>,

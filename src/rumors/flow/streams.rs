@@ -37,7 +37,7 @@ fn memory(cx: &Context) -> Span {
     cx.params.gossip_interval * MEMORY_INTERVALS
 }
 
-/// What a child says about a stream.
+/// The report of a child about a stream.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Progress {
     pub arrived: u64,
@@ -348,7 +348,7 @@ impl Streams {
     /// Returns the stream of an origin, and adds it if necessary, with the rumors up to `done` confirmed. The last place
     /// is kept for this node's own.
     pub fn open(&mut self, cx: &Context, origin: OriginSlot, is_own: bool, done: u64) -> Option<&mut Stream> {
-        // What the children have reported long ago says nothing about now.
+        // The last reports of the children are too old to count.
         if self.get(origin).is_some_and(|stream| !is_fast(cx, stream) && stream.done < done) {
             self.remove(origin);
         }

@@ -194,7 +194,7 @@ impl Drop for Writer {
     }
 }
 
-/// What the subscribers have lost since the event loop last asked.
+/// The losses of the subscribers since the event loop last asked.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Losses {
     pub rumors: u64,

@@ -47,7 +47,7 @@ fn read(mut subscriber: Subscriber, count: &Mutex<Option<Count>>) {
 impl Drop for Reading {
     fn drop(&mut self) {
         self.closer.close();
-        // What still waits must not go into the count of the next run.
+        // The rumors that still wait must not count for the next run.
         drop(self.thread.take().map(JoinHandle::join));
     }
 }
