@@ -114,11 +114,12 @@ impl Unsets {
         log: LogId,
         key: &[u8],
         value: &[u8],
+        expires: bool,
     ) -> Result<(), Refusal> {
         let Some(new) = Contribution::read(value) else { return Ok(()) };
         let logs = usize::from(states.store.find_log(log.owner, log.generation).is_none());
         let own = LogRoom { logs, entries: 1 + logs, bytes: RETRACTION_LEN + key.len() + value.len() };
-        let need = own + Targets::of(states, key, new.head, None).room(states, cx)?;
+        let need = own + Targets::of(states, key, for_names(new.head, expires), None).room(states, cx)?;
         let len_min = states.store.len().saturating_sub(FREED_MAX);
         loop {
             let store = &states.store;
@@ -180,6 +181,11 @@ fn needs_name(keys: Reader<'_>, slot: EntrySlot) -> Option<Held<'_>> {
     keys.held_at(slot).filter(|_| !keys.estimates.seems_expired(slot))
 }
 
+/// Returns the head by which a write chooses its targets. One that `expires` cannot rely on its time.
+const fn for_names(head: ContributionHead, expires: bool) -> ContributionHead {
+    if expires { ContributionHead { rule: MergeRule::Conflict, ..head } } else { head }
+}
+
 impl States {
     /// Overwrites the entries of a shared key that this node's last write had no room to list.
     pub(super) fn retract_the_rest(
@@ -192,6 +198,7 @@ impl States {
         let log = self.writers.last_contribution.and_then(|log| store.find_log(log.owner, log.generation));
         let new = log.and_then(|log| keys.held_at(store.last_up_to(log, u64::MAX)?));
         let Some((own, log, head)) = new.map(|new| (new.slot, new.stamp.log(), new.head)) else { return Ok(()) };
+        let head = for_names(head, store.get(own).has_ttl());
         let is_more_urgent = store.has_marks() && (self.unsets.class as u8) < write.class as u8;
         let class = if is_more_urgent { self.unsets.class } else { write.class };
         let targets = Targets::of(self, key, head, Some(own));

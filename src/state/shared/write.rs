@@ -35,8 +35,9 @@ pub(super) struct Encoded {
     is_whole: bool,
     /// `false` if the entry may lack a [chain](crate::state::chains) that its predecessor lists.
     has_chains: bool,
-    /// Whether it replaces values by its time alone, because it has no room for any name.
-    lacks_names: bool,
+    /// Whether it has room to name all values that it replaces, or any of them. It replaces the others by its time alone.
+    names_all: bool,
+    names_any: bool,
 }
 
 /// Returns the refusal of a write whose entry of at most `max` bytes has no room for this many stamps.
@@ -158,7 +159,13 @@ impl<'a> Reader<'a> {
             if !self.name_former_targets(log, key, &mut writer) {
                 return Err(too_long(1));
             }
-            return Ok(Some(Encoded { len: writer.len(), is_whole, has_chains: false, lacks_names: false }));
+            return Ok(Some(Encoded {
+                len: writer.len(),
+                is_whole,
+                has_chains: false,
+                names_all: true,
+                names_any: true,
+            }));
         }
         let overwritten = self.name_overwritten(members, log, key, &head, &mut writer);
         // A value with the rule `Conflict` replaces others only by their names.
@@ -171,7 +178,8 @@ impl<'a> Reader<'a> {
             len: writer.len(),
             is_whole: overwritten.is_whole,
             has_chains: overwritten.has_chains,
-            lacks_names: has_no_name,
+            names_all: overwritten.has_all,
+            names_any: !has_no_name,
         }))
     }
 
@@ -325,7 +333,7 @@ impl States {
             let max = ContributionWriter::content_len_max(buf.len(), 0);
             let writer =
                 ContributionWriter::with(&head, buf, value).ok_or(Refusal::ValueTooLong { got: value.len(), max })?;
-            Ok(Some(Encoded { len: writer.len(), is_whole: true, has_chains: false, lacks_names: false }))
+            Ok(Some(Encoded { len: writer.len(), is_whole: true, has_chains: false, names_all: true, names_any: true }))
         })
         .map(|_| ())
     }
@@ -369,13 +377,14 @@ impl States {
         let room = value_len_max(cx, write.key);
         let encoded = encode(self, cx, &mut scratch[..room]);
         let result = encoded.and_then(|encoded| {
-            let Some(Encoded { len, is_whole, has_chains, lacks_names }) = encoded else { return Ok(true) };
-            // Its time ends with it, so the former values could return.
-            if lacks_names && ttl.is_some() {
+            let Some(Encoded { len, is_whole, has_chains, names_all, names_any }) = encoded else { return Ok(true) };
+            // The time of a value ends with it, so one that expires needs the names of the former values.
+            if !names_any && ttl.is_some() {
                 return Err(too_long(write.op, room, 1));
             }
+            let is_whole = is_whole && (names_all || ttl.is_none());
             if !is_whole && matches!(write.op, SharedOp::Set(_) | SharedOp::Unset) {
-                Unsets::make_room(self, cx, members, log, write.key, &scratch[..len])?;
+                Unsets::make_room(self, cx, members, log, write.key, &scratch[..len], ttl.is_some())?;
             }
             if !has_chains && len + Stamp::LEN > room {
                 Descent::prepare_own_entry(self, cx, log, write.key, &scratch[..len])

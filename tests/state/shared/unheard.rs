@@ -219,6 +219,21 @@ fn an_overwrite_that_expires_must_name_a_former_value() {
 }
 
 #[test]
+fn an_overwrite_that_expires_unheard_ends_more_values_than_it_can_name() {
+    let (mut world, hosts) = replicas(1, 5, &Config::default(), 0);
+    let long = "x".repeat(bruit::Limits::default().state_value as usize - 12 - 18);
+    hosts[..4].iter().for_each(|host| write(&mut world, *host, with(MergeRule::Latest, set("k", "old"))));
+    world.run_for(Span::secs(5));
+    cut_off_last(&mut world, &hosts);
+    let brief = SharedWrite { wall_ms: world.wall_clock_ms(hosts[4]), ..set("k", &long) };
+    world.write_shared_with_ttl(hosts[4], &brief, Span::millis(100)).expect("there is room for one name");
+    world.run_for(Span::millis(500));
+    world.network.heal();
+    world.run_for(Span::secs(30));
+    assert!(hosts.iter().all(|host| world.node(*host).is_some_and(|node| node.merged(b"k").is_none())));
+}
+
+#[test]
 fn an_extreme_is_that_of_the_exact_numbers() {
     let cases = [
         (MergeRule::Max, "100000000000000000", "99999999999999999"),
