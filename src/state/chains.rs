@@ -57,7 +57,7 @@ impl Descent {
             if must_pause && successor.is_none() {
                 descent.path.push((going[0], states.store.get(going[0]).write_id()));
             } else {
-                budget.spend_on(&states.store, going[0]);
+                going.iter().for_each(|slot| budget.spend_on(&states.store, *slot));
                 Self::drop_or_enter(states, cx, &mut descent, target, going, budget);
             }
             if !Self::descend(states, cx, &mut descent, going, budget) {

@@ -126,8 +126,7 @@ fn a_chain_of_overwritten_values_is_dropped_in_steps() {
         let calls = histories::chain(&mut Entries, count).calls;
         calls.into_iter().max_by_key(|call| call.cost).expect("there are calls")
     });
-    // The values go in steps. But the call in which the last one expires still passes over all of them.
-    assert!(short.cost <= STEP && long.cost <= 4 * 300, "{long:?}, and {short:?} with a short chain");
+    assert!(long.cost <= 2 * short.cost, "{long:?}, and {short:?} with a short chain");
 }
 
 /// The value of the writers of [`with_latest_values`]. It leaves no room to name others, so only its time replaces them.
@@ -162,7 +161,7 @@ fn an_expiry_removes_all_that_it_has_replaced() {
         let mut meter = Entries;
         let mut network = with_latest_values(&mut meter, writers);
         let write = |node: &mut Node, now, write| node.write_shared_with_ttl(now, &write, Span::secs(5));
-        // It has room for one name, and replaces the other values by its time.
+        // It has room for one name, and retracts the other values in steps.
         network.share_by(0, "seen", SharedOp::Set(&[7; 34]), Some(MergeRule::Latest), write);
         network.run(6_000);
         assert!(network.refused == 0 && (0..2).all(|number| network.node(number).merged(b"seen").is_none()));
