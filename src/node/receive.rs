@@ -400,7 +400,7 @@ impl Node {
     /// Reports if the state had no room for a page, and carries out the requests that the page has caused.
     fn after_page(&mut self, sender: &Sender, result: PageResult) {
         self.states.work_ahead(&mut self.cx, &self.members);
-        if core::mem::take(&mut self.states.has_given_way) || result == PageResult::NoRoom {
+        if core::mem::take(&mut self.states.lacks_entries) || result == PageResult::NoRoom {
             self.life().change_source(|source| source.has_refused_entry = true);
             self.life().refused_at = Some(self.cx.now());
             self.states.reader().report_no_room(&mut self.cx, &self.members, sender.id);

@@ -114,8 +114,8 @@ pub(crate) struct States {
     pub page_allowance: PageAllowance,
     scans: Scans,
     returns: Returns,
-    /// Set when a log has had to give way to a checkpoint, until the node has noted that it lacks entries.
-    pub has_given_way: bool,
+    /// Set when a log has had to give way to a checkpoint, or a page has filled the store, until the node has noted that.
+    pub lacks_entries: bool,
     pub resets: Resets,
     scrub: Scrub,
     /// Whether an entry no longer matches its hash.
@@ -213,7 +213,7 @@ impl States {
             page_allowance: PageAllowance::FULL,
             scans: Scans::default(),
             returns: Returns::default(),
-            has_given_way: false,
+            lacks_entries: false,
             resets: Resets::default(),
             scrub: Scrub::new(),
             is_damaged: false,

@@ -88,8 +88,8 @@ fn full_stores_that_agree_stay_unready() {
     let (mut world, hosts) = overfull(1, WRITES[0]);
     let twin = Spec { name: "twin".parse().expect("a name"), ..world.spec(hosts[0]).clone() };
     world.network.partition(&[&hosts[..1], &hosts[1..]]);
-    world.start(&twin, &[world.addr(hosts[0])]).expect("a good spec");
-    assert_eq!(world.run_until(Span::secs(600), |world| ready_count(world, &hosts[..1]) > 0), None);
+    let both = [hosts[0], world.start(&twin, &[world.addr(hosts[0])]).expect("a good spec")];
+    assert_eq!(world.run_until(Span::secs(600), |world| ready_count(world, &both) > 0), None);
 }
 
 #[test]

@@ -374,7 +374,7 @@ impl States {
             self.garbage.report_later(log);
         }
         cx.counters.state_refused += 1;
-        self.has_given_way = true;
+        self.lacks_entries = true;
         self.gaps.forget_log(evicted);
         self.store.discard(log);
         self.jobs.wake(cx);

@@ -150,9 +150,13 @@ impl Reader<'_> {
 
     /// Whether any entry of another member would fit.
     pub(crate) fn has_spare_room(self, cx: &Context) -> bool {
+        self.has_spare_entry(cx) && self.store.has_room_for_logs(Store::reserve(&cx.params.limits).logs + 1)
+    }
+
+    /// The same for a log that the store has.
+    pub(crate) fn has_spare_entry(self, cx: &Context) -> bool {
         let (limits, reserve) = (&cx.params.limits, Store::reserve(&cx.params.limits));
         self.store.has_room_for(reserve.entries + 1, reserve.bytes + limits.state_value as usize)
-            && self.store.has_room_for_logs(reserve.logs + 1)
     }
 
     /// Whether an entry overwrites or unsets a value of a shared key. Such a write frees about as much room as it

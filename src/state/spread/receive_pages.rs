@@ -325,6 +325,9 @@ impl States {
             return Some(postpone(self, log));
         }
         if any_new {
+            // The sender may be as full, and so have nothing more to offer. No entry is refused then, although some are missing.
+            let is_full = !self.first_copy.is_restoring() && !self.reader().has_spare_entry(cx);
+            self.lacks_entries |= is_full && !self.free_room(cx, members, &Replaced::new());
             self.store.log_mut(log).latest_sender = sender.slot.map_or(0, |slot| slot.number() + 1);
             self.sync.reset_wait();
             self.session.on_new_entry(sender.slot);
