@@ -156,7 +156,7 @@ pub use members::{MemberView, TagKey, TagsError};
 pub use node::{Handover, Input, Node, SnapshotPart, Transmit};
 pub use proposals::{ConsensusGroup, Proposal, ProposalOutcome, ProposalRules, Proposals};
 pub use questions::{Question, QuestionError, QuestionEvent, QuestionId, Unanswered};
-pub use rumors::{Order, Publication};
+pub use rumors::{LinkStats, Order, Publication};
 pub use snapshot::RestoreError;
 pub use state::{Coverage, SharedContribution, SharedOp, SharedValue, SharedWrite, Stamp, StateView, Write};
 pub use text::{NameError, ParseError, Severity};

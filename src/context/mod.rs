@@ -20,7 +20,7 @@ pub(crate) use division::Division;
 pub(crate) use messages::{Extension, Message, PaddedPing, QueuedExtension, SendMode};
 pub(crate) use outbox::{Outbox, Outgoing, Receiver};
 pub(crate) use read_only::{NodeAccess, PhaseAccess};
-pub(crate) use reports::{Named, Setting};
+pub(crate) use reports::{LastNotice, Named, Setting};
 pub(crate) use timers::Timer;
 
 use core::net::SocketAddr;

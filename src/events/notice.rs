@@ -111,6 +111,21 @@ pub enum Notice {
         /// member. `None` if there was no such message.
         needed: Option<u32>,
     },
+    /// A member is too slow for a stream of rumors, so the publisher no longer waits for it. It gets what its link carries,
+    /// and is told of the rest. The member reports this, and so do those between it and the publisher.
+    LeftBehind {
+        /// The name of the member.
+        name: Name,
+        /// Whether it is this node.
+        is_self: bool,
+    },
+    /// The [link](crate::LinkStats) to a member loses 5 % of the packets, or more. They are sent again, which takes time.
+    LossyLink {
+        /// The name of the member.
+        name: Name,
+        /// The share of the lost packets, in percent.
+        percent: u8,
+    },
     /// No member of another zone answers direct or indirect probes. The zone or the network to it may have failed.
     /// Until the zone answers again, this node shows its members as dead, with an
     /// [`Event::Failed`](crate::Event::Failed) for each of them. This is not gossiped to other members.
@@ -358,6 +373,8 @@ impl Notice {
             Self::SettingTooSmall { .. } => "setting_too_small",
             Self::Implausible { .. } => "implausible",
             Self::NarrowPath { .. } => "narrow_path",
+            Self::LeftBehind { .. } => "left_behind",
+            Self::LossyLink { .. } => "lossy_link",
             Self::ZoneUnreachable { .. } => "zone_unreachable",
             Self::ZoneReachable { .. } => "zone_reachable",
             Self::ZoneDetour { .. } => "zone_detour",

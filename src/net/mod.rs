@@ -69,8 +69,8 @@ pub use default_key::DefaultKeyError;
 pub use error::{CommandError, SetSealingError, SetTagsError, StartError};
 pub use event_loop::{Loop, Loops, start, start_with, start_with_data_dir};
 pub use handle::{
-    Answers, Asked, Closer, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, MemberKeys,
-    Questions, RumorReader, Shutdown, Subscriber, Subscription,
+    Answers, Asked, Closer, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, Links,
+    MemberKeys, Questions, RumorReader, Shutdown, Subscriber, Subscription,
 };
 #[cfg(feature = "metrics")]
 pub use metrics::Metrics;

@@ -35,7 +35,12 @@ mod store;
 pub(crate) mod stored;
 mod subscriptions;
 
+#[cfg(feature = "net")]
+pub(crate) use flow::findings::STRAGGLERS_MAX;
+#[cfg(feature = "net")]
+pub(crate) use flow::links::LINKS_MAX;
 pub(crate) use flow::links::Peer;
+pub use flow::meter::LinkStats;
 #[cfg(feature = "net")]
 pub(crate) use flow::streams::patience;
 pub use publish::Publication;

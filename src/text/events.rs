@@ -79,6 +79,8 @@ impl Notice {
             | Self::SettingTooSmall { .. }
             | Self::Implausible { .. }
             | Self::NarrowPath { .. }
+            | Self::LeftBehind { .. }
+            | Self::LossyLink { .. }
             | Self::ZoneUnreachable { .. }
             | Self::ZoneReachable { .. }
             | Self::ZoneDetour { .. }
@@ -298,6 +300,15 @@ impl fmt::Display for Notice {
                  more than {arrives} bytes do not arrive there, nor do fragments; raise the MTU on the path, let \
                  fragments pass, or use shorter values and rumors"
             ),
+            Self::LeftBehind { name, is_self } => write!(
+                f,
+                "{} is too slow for a stream of rumors, whose publisher no longer waits for it, so it may lose rumors; check \
+                 its link and its processor, or publish less",
+                if *is_self { "this node" } else { name.as_str() }
+            ),
+            Self::LossyLink { name, percent } => {
+                write!(f, "the link to {name} loses {percent} % of the packets; check the network between the two hosts")
+            }
             Self::ZoneUnreachable { zone, members } => {
                 write!(
                     f,

@@ -156,3 +156,21 @@ fn a_stuck_subscriber_of_a_flood_harms_only_itself() {
     assert!(read_floods(&mut stuck, 1) > FLOOD / 2);
     assert!(io(&b.stats(), "subscribers_left_behind") >= 1);
 }
+
+#[test]
+fn an_urgent_rumor_passes_the_bulk_that_a_subscriber_has_not_read() {
+    let [a, b] = members(1);
+    b.subscribe(None, Order::Arrival).expect("room");
+    let [mut as_arrived, mut as_published, mut last] = [Order::Arrival, Order::Origin, Order::Origin]
+        .map(|order| b.subscriber(Subscription::to_all().order(order)).expect("room"));
+    (0..200).for_each(|_| publish(&a, "bulk", Class::Bulk, &[0; 1_000]));
+    (0..200).for_each(|_| assert_eq!(next_payload(&mut last).len(), 1_000));
+    [b"first", b"later"].iter().for_each(|payload| publish(&a, "alarm", Class::Urgent, *payload));
+    assert_eq!([(); 2].map(|()| next_payload(&mut last)), [b"first", b"later"]);
+
+    assert_eq!([(); 2].map(|()| next_payload(&mut as_arrived).len()), [5, 5]);
+    assert!(matches!(b.next_rumor(PATIENCE), Some(Delivery::Rumor(rumor)) if rumor.class == Class::Urgent));
+    (0..200)
+        .for_each(|_| assert_eq!([&mut as_arrived, &mut as_published].map(|it| next_payload(it).len()), [1_000; 2]));
+    assert_eq!(next_payload(&mut as_published), b"first");
+}

@@ -267,3 +267,40 @@ fn a_flood_fills_a_link_between_zones_and_sends_little_more() {
         assert!(filled > least && dropped < 0.08, "{trunk:?}, {millis} ms: {filled} filled, {dropped} dropped");
     }
 }
+
+#[test]
+fn the_publisher_names_a_slow_member_wherever_it_stands_and_each_link_has_its_loss() {
+    for slow in [3, 8, 12, 15] {
+        let faults = BTreeMap::from([(slow, Fault::Downlink(62_500, 100)), (1, Fault::Loss(200))]);
+        let class = Class::Urgent;
+        let history = History {
+            members: 16,
+            far: None,
+            publishers: 1,
+            class,
+            burst: 0,
+            len: 0,
+            small: None,
+            faults,
+            leave: false,
+        };
+        let (mut world, hosts) = history.start(slow as u64);
+        history.hinder(&mut world, &hosts);
+        let publication = Publication { topic: Topic::new("stream"), class, payload: &[7; 1_000] };
+        for _ in 0..600 {
+            world.in_one_round(hosts[0], |world| (0..3).all(|_| world.publish(hosts[0], publication).is_ok()));
+            world.run_for(STEP);
+        }
+        let node = |n: usize| (world.node(hosts[n]).expect("it runs"), Instant::ZERO + world.clock(hosts[n]));
+        for (node, now) in [0, slow].map(node) {
+            assert!(node.left_behind(now).any(|(id, _)| id == world.id(hosts[slow])), "{slow} is not named");
+        }
+        let links: Vec<_> = (0..16).map(node).flat_map(|(node, now)| node.links(now)).collect();
+        let to = |n: usize| links.iter().filter(move |link| link.member.as_str() == name(n));
+        let busiest = to(1).max_by_key(|link| link.sent).expect("it has a parent");
+        assert!(busiest.is_lossy() && busiest.loss().is_some_and(|loss| (0.13..0.27).contains(&loss)), "{busiest:?}");
+        assert!(to(2).all(|link| link.lost == 0), "{links:?}");
+        let rate: u64 = to(2).map(|link| link.bytes_per_second).sum();
+        assert!((550_000..900_000).contains(&rate), "600 kB of payload are published in a second: {rate}");
+    }
+}

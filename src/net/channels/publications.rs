@@ -5,7 +5,8 @@
 //! the rumor's sequence number, and a publisher need not wait for the loop.
 //!
 //! An urgent rumor does not wait behind a backlog of others. While the node has more of a class than the members take, the
-//! *gate* of that class is closed, and its publishers wait outside. So the queue is soon empty.
+//! *gate* of that class is closed, and its publishers wait outside. So the queue is soon empty. If that takes long,
+//! as behind a slow link, the gate lets one rumor pass for every two that leave. So a publisher moves while the link does.
 
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU64};
@@ -21,7 +22,7 @@ use crate::net::wakeups::doorbell::{Doorbell, sleep_until};
 use crate::net::wakeups::loop_waker::WakeFlag;
 use crate::rumors::Publication;
 use crate::rumors::publish::{batch_max, payload_max};
-use crate::types::{Class, Refusal, Topic};
+use crate::types::{Class, Instant, Refusal, Span, Topic};
 use crate::wire::sections::rumors::take_first_topic;
 use crate::wire::{Contents, RUMOR_HEAD, rumor_len, write_rumor};
 
@@ -29,6 +30,9 @@ use crate::wire::{Contents, RUMOR_HEAD, rumor_len, write_rumor};
 const NEW_CLASS: u8 = 0x7f;
 /// The number of bytes that the loop takes out of the ring at once, beyond the longest rumor.
 const STAGED: usize = 16 << 10;
+
+/// A gate that has been closed for this long lets some rumors pass.
+const PASSES_AFTER: Span = Span::millis(500);
 
 /// Returns the most bytes that one publication takes in the ring.
 const fn slot_len(limits: &Limits) -> usize {
@@ -49,6 +53,8 @@ struct Common {
     published: CachePadded<AtomicU64>,
     /// Whether the gate is closed, for urgent rumors and for the others.
     gates: [AtomicBool; 2],
+    /// The number of rumors that may pass a closed gate.
+    passes: AtomicU64,
     has_ended: AtomicBool,
     /// Wakes the publishers that wait for room.
     room: Doorbell,
@@ -102,6 +108,10 @@ pub(crate) struct Publications {
     batch_max: (u8, usize),
     /// Whether the ring has more room than when the publishers were last woken.
     has_more_room: bool,
+    /// The time since which a gate is closed.
+    closed_since: Option<Instant>,
+    /// The number of rumors that had left the node when room was last offered.
+    released: u64,
 }
 
 /// Makes a queue for `slots` publications of the greatest length.
@@ -112,8 +122,19 @@ pub(crate) fn publications(slots: usize, limits: &Limits) -> (Publisher, Publica
     let writing = CachePadded::new(Mutex::new(writing));
     let publisher = Publisher { common: Arc::clone(&common), writing, reserve, len_max: payload_max(limits) };
     let (staged, batch_max) = (vec![0; STAGED + slot_len(limits)].into(), batch_max(limits));
-    let heading = FIRST_HEADING;
-    (publisher, Publications { common, ring, staged, begin: 0, end: 0, heading, batch_max, has_more_room: false })
+    let publications = Publications {
+        common,
+        ring,
+        staged,
+        begin: 0,
+        end: 0,
+        heading: FIRST_HEADING,
+        batch_max,
+        has_more_room: false,
+        closed_since: None,
+        released: 0,
+    };
+    (publisher, publications)
 }
 
 impl Publisher {
@@ -145,7 +166,8 @@ impl Publisher {
         if common.has_ended.load(Relaxed) {
             return Some(Err(CommandError::Stopped));
         }
-        if common.gates[usize::from(!is_urgent)].load(Relaxed) {
+        let take_pass = || common.passes.try_update(Relaxed, Relaxed, |passes| passes.checked_sub(1)).is_ok();
+        if common.gates[usize::from(!is_urgent)].load(Relaxed) && !take_pass() {
             return None;
         }
         let mut writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
@@ -247,17 +269,22 @@ impl Publications {
     }
 
     /// Closes the gates of the classes of which the node is full, and opens the others. Wakes the publishers if that or the
-    /// ring gives them room.
-    pub(crate) fn offer_room(&mut self, is_full: impl Fn(Class) -> bool) {
-        let mut is_any_open = false;
-        for (gate, is_closed) in self.common.gates.iter().zip([Class::Urgent, Class::Normal].map(is_full)) {
-            is_any_open |= !is_closed;
+    /// ring gives them room. `released` rumors have left the node so far.
+    pub(crate) fn offer_room(&mut self, now: Instant, is_full: impl Fn(Class) -> bool, released: u64) {
+        let closed = [Class::Urgent, Class::Normal].map(is_full);
+        for (gate, is_closed) in self.common.gates.iter().zip(closed) {
             if gate.load(Relaxed) != is_closed {
                 gate.store(is_closed, Relaxed);
                 self.has_more_room |= !is_closed;
             }
         }
-        if core::mem::take(&mut self.has_more_room) && is_any_open {
+        let have_left = released.saturating_sub(core::mem::replace(&mut self.released, released));
+        self.closed_since = closed.contains(&true).then(|| self.closed_since.unwrap_or(now));
+        let gives_passes = have_left > 0 && self.closed_since.is_some_and(|since| now.since(since) >= PASSES_AFTER);
+        if gives_passes {
+            self.common.passes.store(have_left.div_ceil(2), Relaxed);
+        }
+        if core::mem::take(&mut self.has_more_room) && closed.contains(&false) || gives_passes {
             self.common.room.notify_all();
         }
     }
@@ -310,12 +337,22 @@ mod tests {
     }
 
     #[test]
+    fn a_gate_that_stays_closed_lets_half_as_many_pass_as_leave() {
+        let (publisher, mut publications) = publications(8, &Limits::default());
+        let mut pass = |millis, released| {
+            publications.offer_room(Instant::ZERO + Span::millis(millis), |_| true, released);
+            (0..99).take_while(|_| put(&publisher, Class::Urgent, b"").is_ok()).count()
+        };
+        assert_eq!([pass(0, 10), pass(100, 20), pass(900, 20), pass(1_000, 30)], [0, 0, 0, 5]);
+    }
+
+    #[test]
     fn other_classes_leave_room_for_urgent_rumors() {
         let (publisher, mut publications) = publications(8, &Limits::default());
         assert_eq!((0..99).take_while(|_| put(&publisher, Class::Bulk, &[0; 1_024]).is_ok()).count(), 8);
         assert_eq!(put(&publisher, Class::Urgent, &[0; 1_024]), Ok(9));
         publications.first();
-        publications.offer_room(|class| class != Class::Urgent);
+        publications.offer_room(Instant::ZERO, |class| class != Class::Urgent, 0);
         assert_eq!(put(&publisher, Class::Bulk, b""), Err(CommandError::QueueFull), "the gate is closed");
         assert_eq!(put(&publisher, Class::Urgent, b""), Ok(10));
         drop(publications);

@@ -16,6 +16,7 @@ mod members;
 mod settings;
 
 mod keyring;
+mod links;
 mod monitoring;
 
 mod keys;
@@ -47,6 +48,7 @@ pub use self::incoming::{Incoming, Waiter};
 use self::keyring::OwnKeys;
 pub use self::keyring::{ClusterKeys, ClusterKeysError, KeyReport, KeyringChange, MemberKeys};
 pub use self::lifecycle::Shutdown;
+pub use self::links::Links;
 pub use self::monitoring::Tap;
 pub use self::pending_write::PendingWrite;
 use self::questions::Desk;

@@ -59,7 +59,8 @@ impl Subscription {
     }
 
     /// Sets the size of the queue from each event loop, up to 1 GiB. The default is that of
-    /// [`Options::rumors`](crate::net::Options::rumors). A rumor takes its payload and 2 to 58 bytes.
+    /// [`Options::rumors`](crate::net::Options::rumors). A rumor takes its payload and 2 to 58 bytes. Other rumors pass bulk
+    /// ones only in a queue of 2 MiB or more.
     pub const fn queue_bytes(mut self, bytes: usize) -> Self {
         self.queue_bytes = Some(if bytes < QUEUE_MAX { bytes } else { QUEUE_MAX });
         self

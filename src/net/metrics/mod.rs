@@ -1,7 +1,7 @@
 //! The metrics of a node, for Prometheus and compatible systems.
 //!
-//! Every label has a bounded number of values: a node knows at most 32 zones, and the other labels have the values of
-//! enums. No label contains the name of another member.
+//! Every label has a bounded number of values: a node knows at most 32 zones, and an event loop has at most 192 links.
+//! The other labels have the values of enums.
 
 pub(crate) mod format;
 
@@ -16,9 +16,10 @@ use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit;
 
-use super::handle::Handle;
+use super::handle::{Handle, Links};
 use super::values::{Info, Ranges, Stats, Zone};
 use crate::config::{SeenVoters, Standing};
+use crate::rumors::LinkStats;
 use crate::types::{Class, Phase};
 use format::{Out, classic, open_metrics};
 
@@ -68,6 +69,7 @@ impl Metrics {
         scrape.storage(out)?;
         scrape.members(out)?;
         scrape.zones(out)?;
+        scrape.links(out)?;
         scrape.limits(out)?;
         scrape.counters(out)?;
         scrape.histograms(out)
@@ -78,13 +80,14 @@ impl Metrics {
         let answers = info.since_last_round < SLOW_AFTER;
         let present_zones = answers.then(|| handle.zones().ok()).flatten();
         let fold_waits = answers && handle.folding().is_ok_and(|folding| folding.waits_for.is_some());
+        let links = answers.then(|| handle.links().ok()).flatten().unwrap_or_default();
         let (stats, ranges) = (handle.stats(), handle.ranges());
         let mut zones = self.last_zones.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(present) = present_zones {
             *zones = present;
             zones.sort_by(|a, b| a.name.cmp(&b.name));
         }
-        Scrape { handle, info, stats, ranges, zones: zones.clone(), fold_waits }
+        Scrape { handle, info, stats, ranges, zones: zones.clone(), links, fold_waits }
     }
 }
 
@@ -101,6 +104,7 @@ struct Scrape<'a> {
     stats: Stats,
     ranges: Vec<Ranges>,
     zones: Vec<Zone>,
+    links: Links,
     fold_waits: bool,
 }
 
@@ -202,6 +206,29 @@ impl Scrape<'_> {
             out.counters(&name, &help, Some(&Unit::Bytes), "zone", counted)?;
         }
         Ok(())
+    }
+
+    /// Writes the figures of each link that was measured lately, and the members that were left behind.
+    fn links(&self, out: &mut Out<'_>) -> fmt::Result {
+        let mut gauges = |name, help, unit, figure: fn(&LinkStats) -> Option<f64>| {
+            let mut family = out.family(name, help, unit, MetricType::Gauge)?;
+            let mut figures = self.links.to.values().filter_map(|link| Some((link.member.as_str(), figure(link)?)));
+            figures.try_for_each(|(name, value)| family.encode_family(&[("member", name)])?.encode_gauge(&value))
+        };
+        let help = "The share of packets to a member that were lost in the last minute.";
+        gauges("bruit_link_loss_ratio", help, None, LinkStats::loss)?;
+        let help = "The round trip to a member, with the queues on the way.";
+        gauges("bruit_link_round_trip", help, Some(&Unit::Seconds), |link| {
+            Some(link.round_trip?.as_nanos() as f64 / 1e9)
+        })?;
+        let help = "The present rate of rumors to a member.";
+        gauges("bruit_link_bytes_per_second", help, None, |link| Some(link.bytes_per_second as f64))?;
+        let help = "1 for each member that a stream has left behind within the last minute.";
+        let mut family = out.family("bruit_left_behind", help, None, MetricType::Gauge)?;
+        let mut names = Vec::new();
+        self.handle
+            .visit_members(|it| names.extend(self.links.left_behind.contains_key(&it.id).then(|| it.name.to_owned())));
+        names.iter().try_for_each(|name| family.encode_family(&[("member", name.as_str())])?.encode_gauge(&1))
     }
 
     fn limits(&self, out: &mut Out<'_>) -> fmt::Result {

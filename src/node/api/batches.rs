@@ -18,6 +18,16 @@ impl Node {
         self.rumors.flow.own.is_full(class)
     }
 
+    /// Whether bulk rumors wait on any link that may send them.
+    pub(crate) fn has_bulk_to_send(&self) -> bool {
+        self.rumors.flow.links.iter().any(|link| link.has_bulk() && link.congestion.is_open())
+    }
+
+    /// Returns the number of this node's rumors that the window has let go to the links.
+    pub(crate) const fn released_rumors(&self) -> u64 {
+        self.rumors.flow.own.released()
+    }
+
     /// Whether [`Node::take_missed`] or [`Node::next_delivery`] has anything.
     pub(crate) fn has_deliveries(&self) -> bool {
         !self.cx.deliveries.is_empty()
@@ -31,6 +41,11 @@ impl Node {
     /// Returns the next delivery, after [`Node::take_missed`] has returned `None`. It stays until [`Node::finish_delivery`].
     pub(crate) fn next_delivery(&self) -> Option<Delivery<'_>> {
         self.rumors.next_delivery(&self.cx)
+    }
+
+    /// Whether the node's own subscriptions want any rumor of a batch in the order of publication.
+    pub(crate) fn reads_in_order(&self, batch: &Batch<'_>) -> bool {
+        self.rumors.subscriptions.audience(batch.contents).in_order.own != 0
     }
 
     pub(crate) fn finish_delivery(&mut self) {

@@ -2,8 +2,8 @@
 
 use crate::events::RumorRef;
 use crate::node::Node;
-use crate::rumors::{Interest, Order};
-use crate::types::{Instant, Phase, Refusal, RumorId, Topic};
+use crate::rumors::{Interest, LinkStats, Order};
+use crate::types::{Instant, NodeId, Phase, Refusal, RumorId, Span, Topic};
 
 impl Node {
     /// Returns the id of the last rumor that this node has published.
@@ -17,6 +17,30 @@ impl Node {
     #[cfg(feature = "net")]
     pub(crate) fn unconfirmed_rumors(&self) -> u32 {
         self.rumors.flow.own.unconfirmed().rumors.try_into().unwrap_or(u32::MAX)
+    }
+
+    /// Returns the links on which this node has measured anything within the last minute: those to the members that get
+    /// streams of rumors from it.
+    pub fn links(&self, now: Instant) -> impl Iterator<Item = LinkStats> {
+        let links = &self.rumors.flow.links;
+        let up = links.ids().filter(|id| links.is_up(&self.members, *id));
+        up.filter_map(move |id| links.get(id).stats(now, &self.members))
+            .filter(|it| it.sent > 0 || it.bytes_per_second > 0)
+    }
+
+    /// Returns up to eight members that streams have [left behind](crate::Notice::LeftBehind) within the last minute, each with
+    /// the time since then. This node knows of itself, and of those that get a stream through it.
+    pub fn left_behind(&self, now: Instant) -> impl Iterator<Item = (NodeId, Span)> {
+        self.rumors.flow.findings.left_behind(now)
+    }
+
+    /// Sends a member one poll, which measures the link to it.
+    #[cfg(feature = "net")]
+    pub(crate) fn sound_link(&mut self, now: Instant, member: NodeId) {
+        self.set_now(now);
+        if let Some(slot) = self.members.table.find(member) {
+            self.rumors.flow.sound(&mut self.cx, &self.members, slot);
+        }
     }
 
     /// Changes who wants the rumors of a topic, or of all topics with `None`.

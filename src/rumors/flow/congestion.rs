@@ -77,12 +77,20 @@ struct RoundTrip {
 }
 
 impl RoundTrip {
-    /// Adds a sample, and returns the time that datagrams now spend in queues. One slow sample does not count.
-    fn add(&mut self, now: Instant, sample: Span) -> Span {
-        if now.since(self.period_began) > BASE_LASTS {
-            self.shortest = [sample, self.shortest[0]];
-            self.period_began = now;
+    /// Forgets the previous period if that is due. Returns whether the shortest round trip has risen by that: either the
+    /// route has changed, or a queue has stood for a whole period.
+    fn forget(&mut self, now: Instant, sample: Span) -> bool {
+        if now.since(self.period_began) <= BASE_LASTS {
+            return false;
         }
+        let [last, forgotten] = self.shortest;
+        self.shortest = [sample, last];
+        self.period_began = now;
+        last.min(sample) > forgotten + QUEUE
+    }
+
+    /// Adds a sample, and returns the time that datagrams now spend in queues. One slow sample does not count.
+    fn add(&mut self, sample: Span) -> Span {
         self.shortest[0] = self.shortest[0].min(sample);
         self.smoothed = (self.smoothed * 7 + sample) / 8;
         let previous = core::mem::replace(&mut self.latest, sample);
@@ -153,8 +161,14 @@ impl Congestion {
         u64::from(unpolled) >= (u64::from(self.window) / part).clamp(DATAGRAM.into(), UNPOLLED_MAX.into())
     }
 
-    /// Notes a poll, and returns its stamp.
+    /// Returns the time at which the window has last shrunk for congestion.
+    pub const fn shrunk_at(&self) -> Option<Instant> {
+        self.shrunk_at
+    }
+
+    /// Notes a poll, and returns its stamp. It counts like a batch, so polls alone can measure the loss.
     pub fn poll(&mut self, now: Instant) -> RawStamp {
+        self.sent_batches = self.sent_batches.wrapping_add(1);
         self.polled_bytes = self.sent_bytes;
         self.polled_at = now;
         self.unanswered_since.get_or_insert(now);
@@ -178,16 +192,35 @@ impl Congestion {
         }
     }
 
-    /// Processes an ack. One that is overtaken, or for more than was sent, changes nothing.
-    pub fn on_ack(&mut self, now: Instant, ack: &RawAck) {
+    /// Processes an ack, and returns the numbers of batches that were sent and have arrived since the last one, unless the link
+    /// was cut meanwhile. An ack that is overtaken, or for more than was sent, changes nothing.
+    pub fn on_ack(&mut self, now: Instant, ack: &RawAck) -> (u32, u32) {
         let bytes = ack.stamp.bytes.get().wrapping_sub(self.acked.stamp.bytes.get());
-        let sample = Span::micros(micros(now).wrapping_sub(ack.stamp.micros.get()).into());
-        if bytes > self.under_way() || sample > BASE_LASTS {
-            return;
+        let since_ack = |total: u32| total.wrapping_sub(self.acked.stamp.batches.get());
+        let (sent, sample) =
+            (since_ack(ack.stamp.batches.get()), Span::micros(micros(now).wrapping_sub(ack.stamp.micros.get()).into()));
+        if bytes > self.under_way() || sent > since_ack(self.sent_batches) || sample > BASE_LASTS {
+            return (0, 0);
         }
+        // The peer counts only from the first poll on, and begins anew if it has forgotten the link.
+        let arrived = ack.received.get().wrapping_sub(self.acked.received.get());
+        let counted = if self.acked.is_answer == 0 || arrived.cast_signed() < 0 { (0, 0) } else { (sent, arrived) };
+        let was_cut = self.unanswered_since.is_some_and(|since| now.since(since) > sample + TIMEOUT_MAX);
+        self.adapt(now, ack, sample, counted);
+        if was_cut { (0, 0) } else { counted }
+    }
+
+    fn adapt(&mut self, now: Instant, ack: &RawAck, sample: Span, (sent, arrived): (u32, u32)) {
+        let bytes = ack.stamp.bytes.get().wrapping_sub(self.acked.stamp.bytes.get());
         let first = RoundTrip { smoothed: sample, latest: sample, shortest: [sample; 2], period_began: now };
-        let queue = self.round_trip.get_or_insert(first).add(now, sample);
-        let lost = self.count_losses(ack);
+        let round_trip = self.round_trip.get_or_insert(first);
+        if round_trip.forget(now, sample) {
+            // As in BBR, the link lets its queue drain once. Otherwise that would count as a part of the route from now on.
+            self.window = WINDOW_MIN;
+            self.shrunk_until = self.sent_bytes;
+        }
+        let queue = round_trip.add(sample);
+        let lost = self.count_losses(sent.min(u16::MAX.into()), arrived);
         let is_after_shrinking = ack.stamp.bytes.get().wrapping_sub(self.shrunk_until).cast_signed() > 0;
         // A stream that leaves the window unused says nothing about it.
         let is_in_use = self.sent_bytes.wrapping_sub(self.full_at) <= self.window;
@@ -210,11 +243,7 @@ impl Congestion {
     }
 
     /// Returns the number of batches that were lost since the last ack.
-    fn count_losses(&mut self, ack: &RawAck) -> u32 {
-        let sent = ack.stamp.batches.get().wrapping_sub(self.acked.stamp.batches.get()).min(u16::MAX.into());
-        // The peer counts only from the first poll on.
-        let arrived =
-            if self.acked.is_answer == 0 { sent } else { ack.received.get().wrapping_sub(self.acked.received.get()) };
+    fn count_losses(&mut self, sent: u32, arrived: u32) -> u32 {
         let lost = sent.saturating_sub(arrived);
         while self.recent > LOSS_SAMPLE {
             self.recent /= 2;
@@ -253,6 +282,10 @@ const fn micros(now: Instant) -> u32 {
 mod tests {
     use super::*;
 
+    fn ack(stamp: RawStamp, received: u32) -> RawAck {
+        RawAck { stamp, received: received.into(), is_answer: 1, ..RawAck::default() }
+    }
+
     /// Fills the window `rounds` times, and returns its size in datagrams. `path` returns the round trip in milliseconds and
     /// the number of lost datagrams, for a window of so many.
     fn window_after(rounds: u32, mut path: impl FnMut(u32) -> (u64, u32)) -> u32 {
@@ -265,8 +298,8 @@ mod tests {
             }
             let (stamp, (millis, lost)) = (link.poll(now), path(sent));
             now += Span::millis(millis);
-            received += sent - lost;
-            link.on_ack(now, &RawAck { stamp, received: received.into(), is_answer: 1 });
+            received += sent - lost + 1;
+            link.on_ack(now, &ack(stamp, received));
         }
         link.window / DATAGRAM
     }
@@ -278,8 +311,10 @@ mod tests {
         assert_eq!(window_after(20, |sent| (1, sent / 100)), most, "scattered loss");
         let buffered = window_after(500, |sent| (1 + u64::from(sent.min(50)), sent.saturating_sub(50)));
         assert!((25..=55).contains(&buffered), "a buffer of 50 datagrams: {buffered}");
-        let bloated = window_after(100, |sent| (1 + u64::from(sent), 0));
-        assert!((60..=125).contains(&bloated), "a buffer without end: {bloated}");
+        for rounds in [100, 500, 5_000] {
+            let bloated = window_after(rounds, |sent| (1 + u64::from(sent), 0));
+            assert!((25..=125).contains(&bloated), "a buffer without end, after {rounds} rounds: {bloated}");
+        }
         let policed = window_after(500, |sent| (1, sent.saturating_sub(100)));
         assert!((60..=140).contains(&policed), "no buffer: {policed}");
     }
@@ -288,7 +323,7 @@ mod tests {
     fn silence_shrinks_the_window_and_slows_the_polls() {
         let (mut link, step) = (Congestion::default(), Span::millis(1));
         let stamp = link.poll(Instant::ZERO);
-        link.on_ack(Instant::ZERO + step, &RawAck { stamp, received: 0.into(), is_answer: 1 });
+        link.on_ack(Instant::ZERO + step, &ack(stamp, 1));
         let (mut now, mut polls) = (Instant::ZERO + step, 0);
         while now < Instant::ZERO + Span::secs(10) {
             link.note_timeout(now);
@@ -304,7 +339,7 @@ mod tests {
         let mut link = Congestion::default();
         link.note_sent(FIRST_WINDOW as usize, 1);
         let stamp = RawStamp { bytes: (FIRST_WINDOW + 1).into(), ..link.poll(Instant::ZERO) };
-        link.on_ack(Instant::ZERO, &RawAck { stamp, received: 1.into(), is_answer: 1 });
+        link.on_ack(Instant::ZERO, &ack(stamp, 2));
         assert!(!link.is_open());
     }
 }

@@ -5,15 +5,16 @@
 //! of their own, which is served last.
 
 use super::congestion::Congestion;
+use super::meter::{LinkStats, Meter};
 use super::peer_loops::PeerLoops;
 use crate::bounded::{MemberSlot, NONE, OriginSlot, SetQueue};
 use crate::context::Context;
 use crate::members::Members;
 use crate::rumors::messages::polls::RawAck;
-use crate::types::{BootId, Class, Instant, LOOPS_MAX, NodeId, Part, Span};
+use crate::types::{BootId, Class, Instant, LOOPS_MAX, Name, NodeId, Part, Span};
 
 /// The most links at a time. One that has nothing to send makes room for a new one.
-const LINKS_MAX: usize = 192;
+pub(crate) const LINKS_MAX: usize = 192;
 /// The most requests that wait or are remembered. One link can have half of them.
 const WANTS_MAX: usize = 256;
 const LANES: usize = 2;
@@ -74,7 +75,8 @@ pub(crate) struct Link {
     /// The number of its requests that are not answered completely.
     open_wants: usize,
     pub congestion: Congestion,
-    /// The number of batches that have come from the peer. It wraps around.
+    pub meter: Meter,
+    /// The number of batches and polls that have come from the peer. It wraps around.
     pub received: u32,
     /// The answer to the peer's last poll, until it is sent.
     pub ack: RawAck,
@@ -96,6 +98,7 @@ impl Link {
             cursors: [Cursor { next: NONE, end: 0 }; LANES],
             open_wants: 0,
             congestion: Congestion::default(),
+            meter: Meter::new(),
             received: 0,
             ack: RawAck::default(),
             wants_poll: false,
@@ -107,9 +110,24 @@ impl Link {
         }
     }
 
+    /// Returns the recent figures of the link.
+    pub fn stats(&self, now: Instant, members: &Members) -> Option<LinkStats> {
+        Some(LinkStats {
+            round_trip: self.congestion.round_trip(),
+            congested_ago: self.congestion.shrunk_at().map(|at| now.since(at)),
+            ..self.meter.read(now, Name::new(members.table.name(self.peer.slot))?)
+        })
+    }
+
     /// Whether batches wait in a lane.
     pub fn has_backlog(&self) -> bool {
         self.cursors.iter().any(|cursor| cursor.next != NONE)
+    }
+
+    /// Whether bulk rumors wait.
+    #[cfg(feature = "net")]
+    pub const fn has_bulk(&self) -> bool {
+        self.cursors[LANES - 1].next != NONE
     }
 
     /// Whether batches or requests wait.

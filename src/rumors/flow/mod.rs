@@ -10,13 +10,16 @@
 //! answers it, and is sent again when a stream reaches its target. This file writes and processes the two.
 
 pub(super) mod congestion;
+pub(super) mod findings;
 pub(super) mod links;
+pub(super) mod meter;
 pub(super) mod own;
 mod peer_loops;
 pub(super) mod streams;
 
 use arrayvec::ArrayVec;
 
+use self::findings::Findings;
 use self::links::{LinkId, Links, Peer};
 use self::own::{Amount, OwnWindow};
 use self::streams::{Progress, STREAMS_MAX, Streams, is_fast};
@@ -28,7 +31,7 @@ use crate::config::Limits;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
 use crate::types::{Instant, NodeId, Span};
-use crate::wire::{RawSequence, Writer};
+use crate::wire::{BODY_ON_EVERY_PATH, RawSequence, Writer};
 
 /// The [quiet time](quiet_time) is a gossip interval divided by this number.
 const QUIET_PART: u32 = 64;
@@ -36,6 +39,9 @@ const QUIET_PART: u32 = 64;
 const REPEAT_PART: u32 = 16;
 /// One timer counts at most a gossip interval divided by this number against a child. More is a pause of this node.
 const TICK_PART: u32 = 4;
+
+const _: () =
+    assert!(size_of::<RawEnds>() + size_of::<RawAck>() + STREAMS_MAX * size_of::<RawProgress>() <= BODY_ON_EVERY_PATH);
 
 fn ends(cx: &Context, peer: Peer) -> RawEnds {
     RawEnds { from_loop: cx.division.part.index(), loops: cx.division.part.count(), to_loop: peer.event_loop }
@@ -52,6 +58,7 @@ pub(crate) struct Flow {
     pub links: Links,
     pub streams: Streams,
     pub own: OwnWindow,
+    pub findings: Findings,
 }
 
 impl Flow {
@@ -60,6 +67,7 @@ impl Flow {
             links: Links::new(limits.rumors as usize),
             streams: Streams::new(origin_slots(limits)),
             own: OwnWindow::new(limits),
+            findings: Findings::default(),
         }
     }
 
@@ -111,6 +119,11 @@ impl Flow {
         if is_own {
             stream.await_the_best();
         }
+        for child in stream.children.iter().filter(|child| child.is_left_behind() && child.lacks(stream.done)) {
+            let id = members.table.get(child.slot).id;
+            stream.straggler = Some((id, cx.now()));
+            self.findings.note_left_behind(cx, members, id);
+        }
     }
 
     /// Makes sure that the timer repeats the poll on a link, and counts the wait for its peer.
@@ -134,6 +147,17 @@ impl Flow {
         link.is_poll_queued = link.is_poll_queued || cx.push_answer(poll);
         link.wants_poll = false;
         self.links.yields = true;
+    }
+
+    /// Polls a member although no stream needs that, to measure the link.
+    #[cfg(feature = "net")]
+    pub(crate) fn sound(&mut self, cx: &mut Context, members: &Members, slot: MemberSlot) {
+        if cx.is_member()
+            && members.table.is_other_up(slot)
+            && let Some(id) = self.links.open(cx.now(), Peer { slot, event_loop: 0 }, members.table.get(slot).boot)
+        {
+            self.queue_poll(cx, members, id);
+        }
     }
 
     fn queue_report(&mut self, cx: &mut Context, members: &Members, peer: Peer) {
@@ -199,7 +223,8 @@ impl Flow {
         let mut all_sent = ArrayVec::new_const();
         let Some(id) = self.link_of(cx, members, sender, poll.ends) else { return all_sent };
         let link = self.links.get_mut(id);
-        link.ack = RawAck { stamp: poll.head, received: link.received.into(), is_answer: 1 };
+        link.received = link.received.wrapping_add(1);
+        link.ack = RawAck { stamp: poll.head, received: link.received.into(), is_answer: 1, ..RawAck::default() };
         let peer = link.peer;
         for target in poll.streams.iter().take(STREAMS_MAX) {
             let (id, boot, sequence) =
@@ -231,6 +256,9 @@ impl Flow {
         let Some(stream) = self.streams.open(cx, origin, false, done) else { return };
         let is_left_behind = target.flags & RawTarget::LEFT_BEHIND != 0;
         stream.note_asker(cx.now(), peer, sequence, is_left_behind);
+        if is_left_behind && sequence > origins.get(origin).window.complete() {
+            self.findings.note_left_behind(cx, members, cx.me.id);
+        }
         if is_left_behind && origins.get(origin).links.parent().is_some_and(|parent| parent != peer.slot) {
             // Two parents would send different parts of their backlogs, so no duplicate would prune one of them.
             cx.push(members.table.outgoing(peer.slot, Message::RumorFeedback { origin, base: sequence, count: 1 }));
@@ -243,7 +271,7 @@ impl Flow {
     pub(crate) fn write_report(&mut self, origins: &Origins, cx: &mut Context, peer: Peer, writer: &mut Writer<'_>) {
         let Some(id) = self.links.find(peer) else { return };
         let share = Amount::share(&cx.params.limits, self.streams.fast(cx));
-        let mut streams = ArrayVec::<RawProgress, STREAMS_MAX>::new();
+        let (mut streams, mut straggler) = (ArrayVec::<RawProgress, STREAMS_MAX>::new(), None);
         for origin in self.streams.origins() {
             let (Some(stream), record) = (self.streams.get_mut(origin), origins.get(origin)) else { continue };
             let Some(asker) = stream.askers.iter_mut().find(|asker| asker.peer == peer && asker.is_due) else {
@@ -251,6 +279,7 @@ impl Flow {
             };
             asker.is_due = false;
             let room = stream.room(share);
+            let has_straggler = stream.straggler(cx).is_some_and(|id| id == *straggler.get_or_insert(id));
             streams.push(RawProgress {
                 origin: record.id.as_u64().into(),
                 boot: record.boot.into(),
@@ -258,12 +287,14 @@ impl Flow {
                 done: RawSequence::new(stream.done),
                 room: [room.bytes, room.batches, room.rumors].map(|room| (room as u32).into()),
                 hops: record.links.hops(),
-                is_left_behind: stream.is_left_behind(cx).into(),
+                flags: u8::from(stream.is_left_behind(cx)) * RawProgress::LEFT_BEHIND
+                    + u8::from(has_straggler) * RawProgress::HAS_STRAGGLER,
             });
         }
         let link = self.links.get_mut(id);
         link.is_report_queued = false;
-        let report = Report { ends: ends(cx, peer), head: core::mem::take(&mut link.ack), streams: &streams };
+        let head = RawAck { straggler: straggler.map_or(0, NodeId::as_u64).into(), ..core::mem::take(&mut link.ack) };
+        let report = Report { ends: ends(cx, peer), head, streams: &streams };
         let fits = report.write(REPORT_CODE, writer);
         debug_assert!(fits, "the datagram is empty");
     }
@@ -279,7 +310,13 @@ impl Flow {
         let Some(id) = self.link_of(cx, members, sender, report.ends) else { return };
         let link = self.links.get_mut(id);
         if report.head.is_answer != 0 {
-            link.congestion.on_ack(cx.now(), &report.head);
+            let (sent, arrived) = link.congestion.on_ack(cx.now(), &report.head);
+            link.meter.note_ack(cx.now(), sent, arrived);
+            if arrived < sent
+                && let Some(stats) = link.stats(cx.now(), members)
+            {
+                self.findings.check_loss(cx, &stats);
+            }
         }
         let (slot, round_trip) = (link.peer.slot, link.congestion.round_trip().unwrap_or_default());
         let carries = link.congestion.carries_in(cx.params.gossip_interval);
@@ -297,9 +334,14 @@ impl Flow {
             } else {
                 (arrived, Amount::share(&cx.params.limits, 1))
             };
-            let progress =
-                Progress { arrived, done, room, is_left_behind: raw.is_left_behind != 0, carries, round_trip };
+            let is_left_behind = raw.flags & RawProgress::LEFT_BEHIND != 0;
+            let progress = Progress { arrived, done, room, is_left_behind, carries, round_trip };
             let Some(stream) = self.streams.get_mut(origin) else { continue };
+            if is_below && raw.flags & RawProgress::HAS_STRAGGLER != 0 {
+                let id = NodeId::from_u64(report.head.straggler.get());
+                stream.straggler = Some((id, cx.now()));
+                self.findings.note_left_behind(cx, members, id);
+            }
             stream.note_progress(cx, slot, progress);
             self.review(origins, cx, members, origin);
         }

@@ -11,7 +11,7 @@ use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::Params;
 use crate::context::Context;
 use crate::members::Members;
-use crate::types::{Instant, Span};
+use crate::types::{Instant, NodeId, Span};
 
 /// The most streams whose progress is followed at a time. The reports for all fit into one datagram.
 pub(crate) const STREAMS_MAX: usize = 28;
@@ -120,6 +120,8 @@ pub(crate) struct Stream {
     left_behind_at: Option<Instant>,
     /// The time from which this node may look for another parent, although it is left behind.
     grafts_from: Instant,
+    /// A member below this node that is left behind, and the time of the last news of that.
+    pub straggler: Option<(NodeId, Instant)>,
 }
 
 impl Stream {
@@ -152,6 +154,11 @@ impl Stream {
     /// Whether the members above this node have recently stopped waiting for it.
     pub fn is_left_behind(&self, cx: &Context) -> bool {
         self.left_behind_at.is_some_and(|at| cx.now().since(at) < memory(cx))
+    }
+
+    /// Returns a member below this node that is left behind now.
+    pub fn straggler(&self, cx: &Context) -> Option<NodeId> {
+        self.straggler.filter(|(_, at)| cx.now().since(*at) < patience(&cx.params)).map(|(id, _)| id)
     }
 
     /// Decides whether a request may graft a link. A node that is left behind tries another parent only now and then: its
@@ -370,6 +377,7 @@ impl Streams {
                 polled_at: cx.now(),
                 left_behind_at: None,
                 grafts_from: cx.now(),
+                straggler: None,
             });
         }
         self.get_mut(origin)

@@ -8,12 +8,13 @@
 //!
 //! report   0  sender's event loop u8     1  its number of loops u8     2  receiver's event loop u8
 //!          3  the stamp of the poll     15  batches received u32      19  whether it answers a poll u8
-//!         20  progress, 38 bytes each:   0  origin's node id u64       8  its boot id, low half u32
+//!         20  a member that is left behind: its node id u64
+//!         28  progress, 38 bytes each:   0  origin's node id u64       8  its boot id, low half u32
 //!             12  arrived, 6 bytes      18  done, 6 bytes             24  room in bytes, batches and rumors, u32 each
-//!             36  hops u8               37  whether left behind u8
+//!             36  hops u8               37  flags u8: 1 left behind, 2 that member is below the sender
 //! ```
-//! The totals count what was sent on the link or has arrived on it, and wrap around. The count of a section is that of its
-//! records plus one.
+//! The totals count what was sent on the link or has arrived on it, and wrap around. A poll counts as a batch. The count of a
+//! section is that of its records plus one.
 
 use zerocopy::little_endian::{U32, U64};
 use zerocopy::{FromBytes, Immutable, IntoBytes, KnownLayout, Unaligned};
@@ -56,10 +57,12 @@ pub struct RawStamp {
 pub struct RawAck {
     /// The stamp of the poll.
     pub stamp: RawStamp,
-    /// The number of batches that had arrived before the poll.
+    /// The number of batches that had arrived, up to the poll.
     pub received: U32,
-    /// 0 if the report answers no poll. The other fields then mean nothing.
+    /// 0 if the report answers no poll. The fields above then mean nothing.
     pub is_answer: u8,
+    /// The node id of a member that is left behind in the streams with [`RawProgress::HAS_STRAGGLER`].
+    pub straggler: U64,
 }
 
 /// Asks for a report as soon as the rumors of an origin up to a sequence number have arrived.
@@ -99,13 +102,20 @@ pub struct RawProgress {
     pub room: [U32; 3],
     /// The number of hops by which the sender gets the stream.
     pub hops: u8,
-    /// Not 0 if the sender has been left behind.
-    pub is_left_behind: u8,
+    /// [`RawProgress::LEFT_BEHIND`] and [`RawProgress::HAS_STRAGGLER`].
+    pub flags: u8,
+}
+
+impl RawProgress {
+    /// The sender has been left behind.
+    pub const LEFT_BEHIND: u8 = 1;
+    /// The member that the report names gets this stream through the sender.
+    pub const HAS_STRAGGLER: u8 = 2;
 }
 
 const _: () = {
     assert!(size_of::<RawEnds>() + size_of::<RawStamp>() == 15 && size_of::<RawTarget>() == 19);
-    assert!(size_of::<RawEnds>() + size_of::<RawAck>() == 20 && size_of::<RawProgress>() == 38);
+    assert!(size_of::<RawEnds>() + size_of::<RawAck>() == 28 && size_of::<RawProgress>() == 38);
 };
 
 /// A section of one of the two kinds.

@@ -178,7 +178,9 @@ impl Rumors {
         };
         self.pad_if_uneven(cx, id, writer);
         if !writer.is_empty() {
-            self.flow.links.get_mut(id).congestion.note_sent(writer.finished_len(), batches);
+            let link = self.flow.links.get_mut(id);
+            link.congestion.note_sent(writer.finished_len(), batches);
+            link.meter.note_sent(cx.now(), writer.finished_len());
         }
     }
 

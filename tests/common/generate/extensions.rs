@@ -110,8 +110,8 @@ impl RumorBound {
             return Ok(Poll { ends, head: stamp, streams }.write(ExtensionKind::Poll.code(), writer));
         }
         let done = if u.arbitrary()? { sequence } else { RawSequence::new(u.int_in_range(0..=200)?) };
-        let streams = &[RawProgress { origin, boot, arrived: sequence, done, room, hops, is_left_behind: flags / 2 }];
-        let head = RawAck { stamp, received, is_answer: flags % 2 };
+        let streams = &[RawProgress { origin, boot, arrived: sequence, done, room, hops, flags }];
+        let head = RawAck { stamp, received, is_answer: flags % 2, straggler: origin };
         Ok(Report { ends, head, streams }.write(ExtensionKind::Report.code(), writer))
     }
 }

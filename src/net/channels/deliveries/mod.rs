@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use arrayvec::ArrayVec;
 
-use self::queue::{ITEM_MAX, Item, Marker};
+use self::queue::{ITEM_MAX, Item, Marker, Place};
 use crate::context::deliveries::{Missed, Readers};
 use crate::events::Event;
 use crate::net::wakeups::doorbell::Doorbell;
@@ -26,7 +26,7 @@ use crate::net::wakeups::readiness::Signal;
 use crate::node::Node;
 use crate::rumors::Order;
 use crate::rumors::delivery::Delivery;
-use crate::types::{Instant, Refusal, Span, Topic};
+use crate::types::{Class, Instant, Refusal, Span, Topic};
 use crate::wire::Batch;
 
 pub(crate) use self::queue::{Inbox, Outlet, bytes_for, queue};
@@ -134,13 +134,24 @@ impl Writer {
         }
     }
 
+    /// Returns the place of a batch. It passes bulk, unless the subscriber wants the order of publication.
+    fn place(&self, node: &Node, batch: &Batch<'_>) -> Place {
+        let wants_order =
+            || self.selection.as_ref().map_or_else(|| node.reads_in_order(batch), |it| it.order == Order::Origin);
+        match batch.class {
+            Class::Bulk => Place::Bulk,
+            Class::Urgent | Class::Normal if self.outlet.has_bulk() && !wants_order() => Place::BeforeBulk,
+            Class::Urgent | Class::Normal => Place::Last,
+        }
+    }
+
     const fn holds(&self) -> bool {
         matches!(self.pace, Pace::Holds { .. })
     }
 
     /// Queues an item, and returns the number of deliveries that are lost.
-    fn put(&mut self, now: Instant, item: Item<'_>) -> u64 {
-        let lost = self.outlet.put(item);
+    fn put(&mut self, now: Instant, item: Item<'_>, place: Place) -> u64 {
+        let lost = self.outlet.put(item, place);
         if self.pace == Pace::KeepsUp && self.outlet.is_high() && !self.outlet.is_abandoned() {
             self.pace = Pace::Holds { waited: Span::ZERO, looked_at: now };
         }
@@ -306,7 +317,8 @@ impl Deliveries {
             let held = match node.next_delivery() {
                 None => return false,
                 Some(Delivery::Lost { origin, boot, from, to }) => {
-                    self.is_paused = waits && self.writers.iter().any(|it| it.holds() && !it.outlet.has_room(0));
+                    self.is_paused =
+                        waits && self.writers.iter().any(|it| it.holds() && !it.outlet.has_room(0, Place::Last));
                     if !self.is_paused {
                         log(&Event::RumorsLost { origin, boot, from, to });
                         self.mark_all(now, Marker::Lost { origin, boot, from, to });
@@ -314,11 +326,12 @@ impl Deliveries {
                     None
                 }
                 Some(Delivery::Rumors { batch, age, readers }) => {
-                    let lacks_room = |it: &Writer| it.holds() && !it.outlet.has_room(batch.wire_len());
+                    let lacks_room =
+                        |it: &Writer| it.holds() && !it.outlet.has_room(batch.wire_len(), it.place(node, &batch));
                     self.is_paused =
                         waits && self.writers.iter().any(|it| lacks_room(it) && it.wanted(&batch, readers) != 0);
                     let is_held =
-                        !self.is_paused && self.put(now, &batch, age, |writer| writer.wanted(&batch, readers));
+                        !self.is_paused && self.put(now, node, &batch, age, |writer| writer.wanted(&batch, readers));
                     is_held.then_some((batch.id.origin, batch.id.boot))
                 }
             };
@@ -335,11 +348,19 @@ impl Deliveries {
     }
 
     /// Queues the rumors of a batch that each subscriber wants. Returns whether one of those holds the stream.
-    fn put(&mut self, now: Instant, batch: &Batch<'_>, age: Span, wanted: impl Fn(&Writer) -> u64) -> bool {
+    fn put(
+        &mut self,
+        now: Instant,
+        node: &Node,
+        batch: &Batch<'_>,
+        age: Span,
+        wanted: impl Fn(&Writer) -> u64,
+    ) -> bool {
         let mut is_held = false;
         for writer in &mut self.writers {
             if let wanted @ 1.. = wanted(writer) {
-                self.losses.rumors += writer.put(now, Item::of_rumors(&mut self.room, batch, age, wanted));
+                let place = writer.place(node, batch);
+                self.losses.rumors += writer.put(now, Item::of_rumors(&mut self.room, batch, age, wanted), place);
                 is_held |= writer.holds();
             }
         }
@@ -348,7 +369,7 @@ impl Deliveries {
 
     fn mark_all(&mut self, now: Instant, marker: Marker) {
         let item = Item::of_marker(&mut self.room, marker);
-        self.losses.rumors += self.writers.iter_mut().map(|writer| writer.put(now, item)).sum::<u64>();
+        self.losses.rumors += self.writers.iter_mut().map(|writer| writer.put(now, item, Place::Last)).sum::<u64>();
     }
 
     fn note_missed(&mut self, missed: Missed) {
@@ -364,8 +385,8 @@ impl Deliveries {
     }
 
     /// Delivers a batch that this node has just published.
-    pub(crate) fn put_own(&mut self, now: Instant, batch: &Batch<'_>) {
-        self.put(now, batch, Span::ZERO, |writer| match &writer.selection {
+    pub(crate) fn put_own(&mut self, now: Instant, node: &Node, batch: &Batch<'_>) {
+        self.put(now, node, batch, Span::ZERO, |writer| match &writer.selection {
             Some(selection) if selection.wants_own => selection.of(batch, batch.contents.all()),
             Some(_) | None => 0,
         });

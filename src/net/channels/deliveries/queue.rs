@@ -2,6 +2,8 @@
 //!
 //! It consists of two rings of bytes. The *near* one is small enough to stay in the cache. The *far* one takes over when that
 //! is full, until the reader has emptied both. So its memory becomes resident only if a reader falls far behind.
+//!
+//! The reader takes from the near ring first. Bulk rumors always go into the far one, so that others can pass them.
 
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU64, fence};
@@ -54,6 +56,17 @@ pub(crate) enum Marker {
     Lost { origin: NodeId, boot: u32, from: u64, to: u64 },
     Resync { lost: u64 },
     Reread { origin: NodeId, boot: u32, to: u64 },
+}
+
+/// Where an item stands among those that wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    /// Behind all of them.
+    Last,
+    /// The same, and later items may pass it.
+    Bulk,
+    /// In front of the bulk at the end of the queue.
+    BeforeBulk,
 }
 
 /// An item in the form of the queue.
@@ -152,8 +165,7 @@ pub(crate) fn queue(bytes: usize, limits: &Limits, waker: WakeHandle) -> (Outlet
     let [(near_in, near), (far_in, far)] = sizes.map(RingBuffer::new);
     let (has_ended, lost_at_end, is_awaited) = Default::default();
     let common = Arc::new(Common { has_ended, lost_at_end, is_awaited, waker, low: HIGH.min(sizes[0] / 2) / 2 });
-    let outlet =
-        Outlet { near: near_in, far: far_in, uses_far: false, common: Arc::clone(&common), lost: 0, written: 0 };
+    let outlet = Outlet { near: near_in, far: far_in, bulk: 0, common: Arc::clone(&common), lost: 0, written: 0 };
     let (head, item) = (Head::new_zeroed(), vec![0; ITEM_MAX].into());
     (outlet, Inbox { near, far, common, head, is_unread: false, item, offset: 0 })
 }
@@ -163,7 +175,8 @@ pub(crate) fn queue(bytes: usize, limits: &Limits, waker: WakeHandle) -> (Outlet
 pub(crate) struct Outlet {
     near: Producer<u8>,
     far: Producer<u8>,
-    uses_far: bool,
+    /// The number of bytes of bulk that were put into the far ring since the last other item.
+    bulk: usize,
     common: Arc<Common>,
     /// The number of lost deliveries that the reader has not been told of yet.
     lost: u64,
@@ -202,16 +215,32 @@ impl Outlet {
         self.near.is_abandoned()
     }
 
+    /// Whether an item may go into the near ring, and so in front of all that is in the far one.
+    fn may_be_near(&self, place: Place) -> bool {
+        let (far, capacity) = (&self.far, self.far.buffer().capacity());
+        let has_at_most = |bytes: usize| capacity - far.cached_slots() <= bytes || capacity - far.slots() <= bytes;
+        match place {
+            Place::Last => has_at_most(0),
+            Place::Bulk => capacity == 0,
+            Place::BeforeBulk => has_at_most(self.bulk),
+        }
+    }
+
+    /// Whether bulk may wait at the end of the queue.
+    pub(super) fn has_bulk(&self) -> bool {
+        self.bulk > 0 && !self.may_be_near(Place::Last)
+    }
+
     /// Whether an item of `len` bytes, and the report of earlier losses, fit now.
-    pub(super) fn has_room(&self, len: usize) -> bool {
+    pub(super) fn has_room(&self, len: usize, place: Place) -> bool {
         let len = len + size_of::<Head>();
         let fits = |ring: &Producer<u8>| ring.cached_slots() >= len || ring.slots() >= len;
-        !self.uses_far && fits(&self.near) || fits(&self.far)
+        self.may_be_near(place) && fits(&self.near) || fits(&self.far)
     }
 
     /// Queues an item. Returns the number of deliveries that are lost, because there is no room.
-    pub(super) fn put(&mut self, item: Item<'_>) -> u64 {
-        if self.report_losses() && self.push(item.bytes) { 0 } else { self.lose(item.weight) }
+    pub(super) fn put(&mut self, item: Item<'_>, place: Place) -> u64 {
+        if self.report_losses() && self.push(item.bytes, place) { 0 } else { self.lose(item.weight) }
     }
 
     /// Notes that `count` deliveries are lost, and returns that number. If no reader is left, nothing counts as lost.
@@ -225,22 +254,21 @@ impl Outlet {
     ///
     /// It waits until there is room for more than itself. Otherwise a slow reader would get mostly markers.
     pub(super) fn report_losses(&mut self) -> bool {
-        if self.lost > 0 && (self.has_room(self.common.low) || self.is_low()) {
+        if self.lost > 0 && (self.has_room(self.common.low, Place::Last) || self.is_low()) {
             let mut room = [0; size_of::<Head>()];
-            if self.push(Item::of_marker(&mut room, Marker::Resync { lost: self.lost }).bytes) {
+            if self.push(Item::of_marker(&mut room, Marker::Resync { lost: self.lost }).bytes, Place::Last) {
                 self.lost = 0;
             }
         }
         self.lost == 0
     }
 
-    fn push(&mut self, bytes: &[u8]) -> bool {
-        self.uses_far = self.uses_far && self.far.slots() < self.far.buffer().capacity();
-        if self.uses_far || self.near.push_entire_slice(bytes).is_err() {
+    fn push(&mut self, bytes: &[u8], place: Place) -> bool {
+        if !self.may_be_near(place) || self.near.push_entire_slice(bytes).is_err() {
             if self.far.push_entire_slice(bytes).is_err() {
                 return false;
             }
-            self.uses_far = true;
+            self.bulk = if place == Place::Bulk { self.bulk.saturating_add(bytes.len()) } else { 0 };
         }
         self.written += bytes.len() as u64;
         true
@@ -276,7 +304,7 @@ impl Inbox {
     fn fill_from_rings(&mut self) -> Result<(), NoItem> {
         // The event loop may write its last items just before it ends.
         let has_ended = self.common.has_ended.load(Acquire);
-        // While the far ring has an item, the near one gets none. So its items are older.
+        // The items of the near ring are older than those of the far one, or may pass them.
         let is_far_in_use = !self.far.is_empty();
         let ring = if is_far_in_use && self.near.is_empty() { &mut self.far } else { &mut self.near };
         if ring.pop_entire_slice(self.head.as_mut_bytes()).is_err() {

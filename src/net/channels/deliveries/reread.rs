@@ -4,7 +4,7 @@
 use arrayvec::ArrayVec;
 
 use super::Deliveries;
-use super::queue::{Item, Marker};
+use super::queue::{Item, Marker, Place};
 use crate::node::Node;
 use crate::types::{Instant, RumorId};
 
@@ -52,7 +52,7 @@ impl Reread {
                 let Cursor { next: RumorId { origin, boot, .. }, last } = self.cursors.remove(0);
                 Item::of_marker(room, Marker::Reread { origin, boot, to: last })
             };
-            losses.rumors += outlet.put(item);
+            losses.rumors += outlet.put(item, Place::Last);
         }
         true
     }

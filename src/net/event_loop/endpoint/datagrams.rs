@@ -143,6 +143,11 @@ impl Endpoint {
                     // The rest of the output stays in the node until the kernel takes some of this batch.
                     return written;
                 }
+                if self.node.has_bulk_to_send() && self.may_publish_again() {
+                    // The next publication may be urgent.
+                    self.has_output_left = true;
+                    return written;
+                }
                 written = 0;
                 continue;
             };

@@ -99,8 +99,8 @@ impl Endpoint {
     /// Hands up to [`BATCHES_PER_ROUND`] batches to the node, and then sends the resulting datagrams. Returns
     /// the time.
     pub(super) fn take_publications(&mut self, now: Instant, buffers: &mut Buffers) -> Instant {
-        if self.has_output_left {
-            // Backpressure: the datagrams for the last publications come first.
+        if self.has_output_left && !self.node.has_bulk_to_send() {
+            // Backpressure: the datagrams for the last publications come first, unless they are bulk.
             self.pending.work = true;
             return now;
         }
@@ -122,18 +122,23 @@ impl Endpoint {
                 break;
             }
             let id = RumorId { origin: self.shared.fixed.id, boot: self.shared.fixed.boot.tag(), sequence };
-            self.deliveries.put_own(now, &Batch { id, class, age_us: 0, hops: 0, asks: false, contents });
+            self.deliveries.put_own(now, &self.node, &Batch { id, class, age_us: 0, hops: 0, asks: false, contents });
             let (count, len, topic) = (contents.count, contents.bytes.len(), contents.last_topic());
             self.publications.remove_first(count, len, topic);
             self.may_write += WRITTEN_PER_INPUT;
         }
         self.io.rumors_taken += self.publications.published() - before;
-        self.publications.offer_room(|class| self.node.is_full_of(class));
+        self.offer_room(now);
         self.take_output(now, buffers);
         self.deliveries.wake_readers();
         self.flush(now, buffers);
         self.end_lap(Job::Publishing);
         now
+    }
+
+    /// Tells the publishers of which classes the node takes more.
+    pub(super) fn offer_room(&mut self, now: Instant) {
+        self.publications.offer_room(now, |class| self.node.is_full_of(class), self.node.released_rumors());
     }
 
     /// Makes the node check that another member holds its keys and rumors, if a handle has asked for that.

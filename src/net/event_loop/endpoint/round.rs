@@ -155,7 +155,7 @@ impl Endpoint {
         };
         self.pending.work |= !holds_views && self.views.send(begin_views, &mut self.node) || self.has_output_left;
         self.pending.work |= self.may_publish_again();
-        self.publications.offer_room(|class| self.node.is_full_of(class));
+        self.offer_room(began);
         self.count_unread();
         self.end_lap(last_job);
         let now = self.laps.ended;
