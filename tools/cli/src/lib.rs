@@ -22,6 +22,7 @@ mod plan;
 #[cfg(unix)]
 mod process_one;
 mod program;
+mod route;
 mod sim;
 mod time;
 mod usage;

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::hex::{from_hex, to_hex};
 use super::measuring::{Ages, Figures, Published, counters};
+use super::view::Route;
 use crate::config::RumorClass;
 use crate::terminal::failure::{Code, Failure};
 use crate::terminal::output;
@@ -152,6 +153,9 @@ pub struct Tally {
     /// By how much the agent may be wrong about the leader's clock.
     #[serde(default)]
     pub clock_error_us: u64,
+    /// The members that the agent knows to be left behind, and its links that are lossy or were congested, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<(String, Route)>,
 }
 
 impl Tally {

@@ -51,6 +51,8 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
             fields.extend(needed.map(|needed| ("needed", needed.into())));
             fields
         }
+        Notice::LeftBehind { name, is_self } => vec![("member", name.as_str().into()), ("self", (*is_self).into())],
+        Notice::LossyLink { name, percent } => vec![("member", name.as_str().into()), ("percent", (*percent).into())],
         Notice::ZoneUnreachable { zone, members } => {
             vec![("zone", zone.as_str().into()), ("members", (*members).into())]
         }

@@ -169,6 +169,9 @@ pub struct Member {
     /// The members that suspect this one to have failed. Missing if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspected_by: Vec<String>,
+    /// The link to the member, and whether it is left behind.
+    #[serde(flatten)]
+    pub route: view::Route,
 }
 
 /// A zone, and the recent traffic of the agent with it.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use bruit::net::CommandError;
-use bruit::{Phase, Refusal};
+use bruit::net::{CommandError, Links};
+use bruit::{NodeId, Phase, Refusal};
 
-use crate::protocol::view::{Fence, Zone};
+use crate::protocol::view::{Fence, Link, Route, Zone};
 use crate::terminal::failure::{Code, Failure};
 
 /// Turns the error of a command that the node has refused into an error message with an exit code.
@@ -88,4 +88,16 @@ pub fn fence(fence: bruit::net::Fence) -> Fence {
     let remaining = fence.remaining();
     // Round up, so that a valid fence has at least a millisecond left.
     Fence { valid: !remaining.is_zero(), remaining_ms: remaining.as_nanos().div_ceil(1_000_000) as u64 }
+}
+
+/// Returns what the node has measured on the way to a member.
+pub fn route(links: &Links, member: NodeId) -> Route {
+    let link = links.to.get(&member).map(|link| Link {
+        loss: link.loss().map(|loss| (loss * 1e4).round() / 1e4),
+        lossy: link.is_lossy(),
+        rtt_us: link.round_trip.map(|rtt| rtt.as_micros()),
+        sent_bytes_s: link.bytes_per_second,
+        congested_ms: link.congested_ago.map(|ago| ago.as_millis()),
+    });
+    Route { link, left_behind_ms: links.left_behind.get(&member).copied().map(millis) }
 }

@@ -217,6 +217,11 @@ pub fn bytes(n: u64) -> String {
     }
 }
 
+/// Formats a share from 0 to 1 for people, such as the loss of a link.
+pub fn percent(share: f64) -> String {
+    format!("{:.*} %", usize::from(share > 0.0 && share < 0.0995), share * 100.0)
+}
+
 /// Formats a number with three significant digits and no exponent.
 pub fn three_digits(x: f64) -> String {
     match x {

@@ -8,6 +8,7 @@ use bruit_agent::terminal::output::{self, BOLD, Cell, DIM, Paint, Table, micros}
 use clap::builder::PossibleValuesParser;
 
 use crate::member_state::{self, LEAVING, UNREACHABLE};
+use crate::route::{self, Columns};
 use crate::watch::{self, Show};
 
 /// List the members that an agent knows
@@ -80,9 +81,10 @@ fn table(doc: &Members, paint: Paint) -> String {
 }
 
 fn rows(doc: &Members) -> Table {
-    let mut table = Table::new(&["name", "state", "address", ">incarn.", ">rtt", ">heard", "zone", "tags"]);
+    let columns = Columns::new(doc.members.iter().map(|member| &member.route));
+    let mut table = Table::new(&columns.titles(&["name", "state", "address", ">incarn."], &[">heard", "zone", "tags"]));
     for member in &doc.members {
-        table.row(row(member, member.name == doc.own));
+        table.row(row(member, member.name == doc.own, columns));
     }
     table
 }
@@ -98,19 +100,18 @@ fn shown_state(member: &Member) -> &str {
     member_state::shown(if member.unreachable { UNREACHABLE } else { &member.state }, member.leaving)
 }
 
-fn row(member: &Member, own: bool) -> Vec<Cell> {
+fn row(member: &Member, own: bool, columns: Columns) -> Vec<Cell> {
     let state = shown_state(member);
     let name = if own { Cell::new(BOLD, format!("{} *", member.name)) } else { member.name.clone().into() };
     let refutations = member.incarnation as u32;
     let tags: Vec<String> = member.tags.iter().map(|(k, v)| format!("{k}={v}")).collect();
-    vec![
+    let before = [
         name,
-        member_state::cell(state, state),
+        member_state::cell(state, format!("{state}{}", route::remark(&member.route))),
         member.addr.clone().into(),
         format!("{}.{refutations}", member.life).into(),
-        member.rtt_us.map_or_else(|| "-".to_owned(), micros).into(),
-        member.last_heard_ms.map_or_else(|| "-".to_owned(), since).into(),
-        member.zone.clone().into(),
-        tags.join(" ").into(),
-    ]
+    ];
+    let heard = member.last_heard_ms.map_or_else(|| "-".to_owned(), since);
+    let after = [heard, member.zone.clone(), tags.join(" ")].map(Cell::from);
+    before.into_iter().chain(columns.cells(&member.route, member.rtt_us)).chain(after).collect()
 }

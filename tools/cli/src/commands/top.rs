@@ -7,12 +7,13 @@ use bruit_agent::protocol::status::{Member, Severity, Status};
 use bruit_agent::protocol::{Client, Control, Request, parse};
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::{
-    self, BAD, BOLD, Cell, DIM, DOUBTFUL, GOOD, PLAIN, Paint, Table, bytes, micros, three_digits,
+    self, BAD, BOLD, Cell, DIM, DOUBTFUL, GOOD, PLAIN, Paint, Table, bytes, three_digits,
 };
 use bruit_agent::terminal::screen::{frame, printable};
 use terminal_size::{Height, Width, terminal_size};
 
 use crate::member_state::{self, UNREACHABLE};
+use crate::route::{self, Columns};
 use crate::time::Time;
 
 /// The size that is assumed for a terminal that does not report its own, in columns and lines.
@@ -181,19 +182,20 @@ fn members(status: &Status, paint: Paint) -> String {
     let rank = |member: &Member| STATES.iter().position(|state| *state == member.state);
     let mut members: Vec<&Member> = status.members.iter().collect();
     members.sort_by_key(|member| rank(member));
-    let mut table = Table::new(&["name", "state", "zone", ">rtt", ">heard", "address"]);
+    let columns = Columns::new(status.members.iter().map(|member| &member.route));
+    let mut table = Table::new(&columns.titles(&["name", "state", "zone"], &[">heard", "address"]));
     for member in members {
         let state = member_state::shown(&member.state, member.leaving);
         let by = if member.suspected_by.is_empty() { "" } else { " by " };
         let heard = member.last_heard_ms.map_or_else(|| "-".to_owned(), |ms| format!("{} s", ms / 1_000));
-        table.row([
+        let remarks = format!("{by}{}{}", member.suspected_by.join(", "), route::remark(&member.route));
+        let before = [
             member.name.as_str().into(),
-            member_state::cell(state, format!("{state}{by}{}", member.suspected_by.join(", "))),
+            member_state::cell(state, format!("{state}{remarks}")),
             member.zone.as_str().into(),
-            member.rtt_us.map_or_else(|| "-".to_owned(), micros).into(),
-            heard.into(),
-            member.addr.clone().into(),
-        ]);
+        ];
+        let after = [heard.into(), member.addr.clone().into()];
+        table.row(before.into_iter().chain(columns.cells(&member.route, member.rtt_us)).chain(after));
     }
     table.render(paint)
 }

@@ -137,7 +137,7 @@ impl Outcome {
     /// Combines the parameters of a load test with its measurements.
     pub fn new(load: &Load, measured: Measured) -> Self {
         let Measured { agents, elapsed, published, total, by_node, allocations, hosts, dropped_out } = measured;
-        let Tally { figures: counted, ages, transit: agent_ages, clock_error_us } = total;
+        let Tally { figures: counted, ages, transit: agent_ages, clock_error_us, .. } = total;
         let (is_heard, delivered) = (load.readers() > 0, counted.delivered);
         let cpu = (counted.cpu_us > 0).then(|| Duration::from_micros(counted.cpu_us));
         let possible = published.published * load.readers();

@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::Route;
+
 /// The answer to `bruit members --json`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Members {
@@ -50,6 +52,9 @@ pub struct Member {
     pub unreachable: bool,
     /// Whether the member has announced that it will leave. It still takes part in the cluster.
     pub leaving: bool,
+    /// The link to the member, and whether it is left behind.
+    #[serde(flatten)]
+    pub route: Route,
 }
 
 /// The answer to `bruit zones --json`.

@@ -5,6 +5,7 @@ mod info;
 mod members;
 mod outcomes;
 mod pairs;
+mod route;
 mod stat;
 
 pub use info::{
@@ -13,4 +14,5 @@ pub use info::{
 pub use members::{Counts, Member, Members, Tags, Zone, Zones};
 pub use outcomes::{Asked, FenceOfMember, Left, Published, Removed, RemovedMissing, RemovedZone};
 pub use pairs::Pairs;
+pub use route::{Link, Route};
 pub use stat::{Distribution, Stat};

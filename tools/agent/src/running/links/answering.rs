@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use bruit::{Name, NodeId, Unanswered};
+use bruit::net::Links;
+use bruit::{LinkStats, Name, NodeId, Unanswered};
 
 use super::messages::{Call, MEMBERS_MAX, Ping, Reply, Request, Task};
 use crate::running::context::Context;
@@ -14,6 +15,12 @@ use crate::running::threads::{locked, thread};
 
 /// The most requests that are carried out at the same time. Further ones are declined.
 const WORKERS_MAX: usize = 16;
+
+/// The number of polls that find out whether a link loses any packets, and of the further ones that measure how many.
+const FIRST_POLLS: u32 = 12;
+const FURTHER_POLLS: u32 = 60;
+/// The pause between two polls. The answers to closer ones could be combined into one.
+const POLL_EVERY: Duration = Duration::from_millis(2);
 
 /// The state of the requests that are being carried out.
 #[derive(Debug)]
@@ -64,25 +71,46 @@ impl Answerer {
         match request.task {
             Task::Count => self.cx.handle.packet_counters(&ids).ok().map(Reply::Counters),
             // Leave time for the reply to travel.
-            Task::Call => Some(Reply::Calls(self.call(&ids, end.checked_sub(self.patience / 2)?))),
+            Task::Call => Some(self.call(&ids, end.checked_sub(self.patience / 2)?)),
         }
     }
 
-    /// Calls the members.
-    fn call(&self, ids: &[NodeId], end: Instant) -> Vec<Call> {
+    /// Calls the members, and measures the loss on the links to them.
+    fn call(&self, ids: &[NodeId], end: Instant) -> Reply {
         let _calling = locked(&self.calling);
         let (handle, known) = (&self.cx.handle, self.find(ids));
         let (zone, links) = (handle.info().zone, handle.setup().zone_links);
+        let is_limited = |theirs: &String| *theirs != zone && links.between(&zone, theirs).bytes_per_second > 0;
+        let mut polled: Vec<NodeId> =
+            known.iter().filter(|(_, (_, zone))| !is_limited(zone)).map(|(id, _)| *id).collect();
+        let before = handle.links().unwrap_or_default();
+        self.sound(&polled, FIRST_POLLS, end);
         let pings: Vec<_> = ids.iter().filter_map(|id| Some((known.get(id)?.0, Ping))).collect();
         let mut outcomes = queries::ask_each_until(&self.cx, &pings, self.patience, end).into_iter();
-        let call = |id| match known.get(id) {
-            Some((_, theirs)) => {
-                let is_limited = *theirs != zone && links.between(&zone, theirs).bytes_per_second > 0;
-                call_of(outcomes.next().flatten(), is_limited)
+        let call =
+            |id| known.get(id).map_or(Call::Unsure, |(_, zone)| call_of(outcomes.next().flatten(), is_limited(zone)));
+        let calls: Vec<Call> = ids.iter().map(call).collect();
+
+        let first = since(&before, handle.links().unwrap_or_default());
+        let is_clean = |link: &LinkStats| link.lost == 0 && link.sent >= u64::from(FIRST_POLLS / 2);
+        let has_answered = |id: &NodeId| ids.iter().zip(&calls).any(|called| called == (id, &Call::Answered));
+        polled.retain(|id| has_answered(id) && !first.to.get(id).is_some_and(is_clean));
+        self.sound(&polled, FURTHER_POLLS, end);
+        let round_trip = polled.iter().filter_map(|id| first.to.get(id)?.round_trip).max().unwrap_or_default();
+        std::thread::sleep(Duration::from(round_trip).min(end.saturating_duration_since(Instant::now())));
+        let found = since(&before, handle.links().unwrap_or_default());
+        let lossy = ids.iter().map(|id| found.to.get(id).is_some_and(LinkStats::is_lossy)).collect();
+        Reply::Calls { calls, lossy, is_left_behind: found.left_behind.contains_key(&handle.name().id()) }
+    }
+
+    /// Sends each of the members a number of polls, as far as the time permits.
+    fn sound(&self, members: &[NodeId], polls: u32, end: Instant) {
+        for _ in 0..polls {
+            if members.is_empty() || Instant::now() >= end || self.cx.handle.sound_links(members).is_err() {
+                return;
             }
-            None => Call::Unsure,
-        };
-        ids.iter().map(call).collect()
+            std::thread::sleep(POLL_EVERY);
+        }
     }
 
     /// Returns the name and the zone of those members that this node knows.
@@ -95,6 +123,18 @@ impl Answerer {
         });
         known
     }
+}
+
+/// Leaves out the packets from before the test, so that it shows how the links are now.
+fn since(before: &Links, mut links: Links) -> Links {
+    for (id, link) in &mut links.to {
+        // The node may have forgotten older packets meanwhile.
+        if let Some(before) = before.to.get(id).filter(|before| before.sent <= link.sent) {
+            link.sent -= before.sent;
+            link.lost = link.lost.saturating_sub(before.lost).min(link.sent);
+        }
+    }
+    links
 }
 
 /// Interprets the outcome of a call. On a link with a limit of bytes, the node may have held the call back.

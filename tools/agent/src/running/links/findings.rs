@@ -43,7 +43,7 @@ pub fn of(members: &[Tested], links: &[Vec<Link>]) -> Vec<String> {
         found.push((receivers.len() * senders.len(), matrix.unanswered(receivers, senders)));
     }
     found.sort_by_key(|(links, _)| Reverse(*links));
-    found.into_iter().map(|(_, sentence)| sentence).collect()
+    found.into_iter().map(|(_, sentence)| sentence).chain(matrix.lossy()).chain(matrix.left_behind()).collect()
 }
 
 impl Matrix<'_> {
@@ -88,6 +88,37 @@ impl Matrix<'_> {
         format!("{start} answer from {}{end}", object.text)
     }
 
+    /// Names the lossy links by the fewest members that have them all, since one bad host makes many.
+    fn lossy(&self) -> Vec<String> {
+        let pairs = self.all().flat_map(|receiver| self.all().map(move |sender| (receiver, sender)));
+        let mut left: Vec<_> =
+            pairs.filter(|(receiver, sender)| self.links[*receiver][*sender] == Link::Lossy).collect();
+        let mut sentences = Vec::new();
+        while !left.is_empty() {
+            let links_of = |at: &usize| left.iter().filter(|(receiver, sender)| receiver == at || sender == at).count();
+            let host = self.all().rev().max_by_key(links_of).expect("a link has members");
+            let name = |at: usize| self.members[at].name.to_string();
+            let from: Vec<String> = left.extract_if(.., |(to, _)| *to == host).map(|(_, from)| name(from)).collect();
+            let to: Vec<String> = left.extract_if(.., |(_, from)| *from == host).map(|(to, _)| name(to)).collect();
+            let inward = (!from.is_empty()).then(|| format!("from {} to {}", named(&from), name(host)));
+            let outward = (!to.is_empty()).then(|| format!("from {} to {}", name(host), named(&to)));
+            let ways = if from == to {
+                format!("between {} and {}", name(host), named(&to))
+            } else {
+                inward.into_iter().chain(outward).collect::<Vec<_>>().join(", and ")
+            };
+            sentences.push(format!("5 % of the packets or more are lost {ways}"));
+        }
+        sentences
+    }
+
+    fn left_behind(&self) -> Option<String> {
+        let slow: Vec<String> =
+            self.members.iter().filter(|it| it.is_left_behind).map(|it| it.name.to_string()).collect();
+        let has = if slow.len() == 1 { "has" } else { "have" };
+        (!slow.is_empty()).then(|| format!("{} {has} been too slow for a stream, and may lose rumors", named(&slow)))
+    }
+
     fn phrases(&self, receivers: &Set, senders: &Set) -> (Phrase, Phrase) {
         let works =
             |receivers: &[usize], senders: &[usize]| self.between(receivers, senders).any(|it| it == Link::Hears);
@@ -130,6 +161,7 @@ mod tests {
             'x' => Link::Deaf,
             '-' => Link::NoAnswer,
             '>' => Link::OneWay,
+            '~' => Link::Lossy,
             _ => Link::Unknown,
         };
         let one_way = ": a one-way link, since the other direction works";
@@ -141,6 +173,8 @@ mod tests {
             ("=..x .=.x ..=x ???=", 4, vec!["Zone eu and us1 do not hear us2".into()]),
             ("=..x .=.x ..=. ???=", 4, vec!["Zone eu does not hear us2".into()]),
             ("=.xx .=xx xx=. xx.=", 4, vec!["No datagram passes between zone eu and zone us".into()]),
+            ("=..~ .=.~ ..=~ ~~~=", 4, vec!["5 % of the packets or more are lost between us2 and eu1, eu2, us1".into()]),
+            ("=... .=.. ..=. ~~.=", 4, vec!["5 % of the packets or more are lost from eu1, eu2 to us2".into()]),
             ("=.-- .=-- ??=? ???=", 2, vec!["Zone eu gets no answer from zone us".into()]),
             (
                 "=.-> .=-- ??=? ???=",

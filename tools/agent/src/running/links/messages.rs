@@ -23,7 +23,7 @@ pub struct Request {
 pub enum Task {
     /// Read the highest packet counter that was received from it.
     Count,
-    /// Send it a [`Ping`].
+    /// Send it a [`Ping`], and measure the loss on the way to it.
     Call,
 }
 
@@ -32,7 +32,13 @@ pub enum Task {
 #[serde(rename_all = "snake_case")]
 pub enum Reply {
     Counters(Vec<u64>),
-    Calls(Vec<Call>),
+    Calls {
+        calls: Vec<Call>,
+        /// Whether the link to each member is lossy.
+        lossy: Vec<bool>,
+        /// Whether the caller has been left behind by a stream within the last minute.
+        is_left_behind: bool,
+    },
 }
 
 impl Query for Request {

@@ -26,7 +26,7 @@ impl Picture {
         for (receiver, row) in self.members.iter().zip(&self.links) {
             for (sender, link) in self.members.iter().zip(row) {
                 match link {
-                    Link::Hears => summary.working += 1,
+                    Link::Hears | Link::Lossy => summary.working += 1,
                     Link::Deaf | Link::NoAnswer | Link::OneWay => {
                         summary.broken += u32::from(receiver.is_alive && sender.is_alive);
                     }
@@ -50,6 +50,9 @@ pub struct Tested {
     /// Whether this agent counts the member as alive, and not even suspects it.
     #[serde(skip)]
     pub is_alive: bool,
+    /// Whether it says that a stream has left it behind within the last minute.
+    #[serde(skip)]
+    pub is_left_behind: bool,
 }
 
 fn as_text<S: Serializer>(name: &Name, serializer: S) -> Result<S::Ok, S::Error> {
@@ -80,6 +83,8 @@ pub enum Link {
     Same,
     /// A datagram of the sender has arrived.
     Hears,
+    /// Its datagrams arrive, but 5 % or more are lost.
+    Lossy,
     /// The sender has called the receiver, and nothing has arrived.
     Deaf,
     /// The receiver gets no answer from the sender, which has made no call itself. The sender is down, or at least one
@@ -102,6 +107,7 @@ impl Tested {
             part: if at < reported { Part::Reported } else { Part::Down },
             boot: BootId::from_u64(at as u64),
             is_alive: at < reported,
+            is_left_behind: false,
         };
         names.split(' ').enumerate().map(member).collect()
     }

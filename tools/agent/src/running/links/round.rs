@@ -20,6 +20,7 @@ const RELAYS: usize = 2;
 pub struct Report {
     pub before: Vec<u64>,
     pub calls: Vec<Call>,
+    pub lossy: Vec<bool>,
     pub after: Vec<u64>,
 }
 
@@ -40,11 +41,15 @@ pub fn run(cx: &Context, patience: Duration, members: &mut [Tested]) -> Vec<Opti
 
     let mut reports = vec![None; members.len()];
     for (((route, before), calls), after) in routes.iter().zip(before).zip(calls).zip(after) {
-        if let (Reply::Counters(before), Some(Ok(Reply::Calls(calls))), Some(Ok(Reply::Counters(after)))) =
-            (before, calls, after)
-            && [before.len(), calls.len(), after.len()] == [members.len(); 3]
+        if let (
+            Reply::Counters(before),
+            Some(Ok(Reply::Calls { calls, lossy, is_left_behind })),
+            Some(Ok(Reply::Counters(after))),
+        ) = (before, calls, after)
+            && [before.len(), calls.len(), lossy.len(), after.len()] == [members.len(); 4]
         {
-            reports[route.to] = Some(Report { before, calls, after });
+            reports[route.to] = Some(Report { before, calls, lossy, after });
+            members[route.to].is_left_behind = is_left_behind;
             members[route.to].part = Part::Reported;
         }
     }

@@ -29,6 +29,7 @@ pub fn choose(handle: &Handle, doubted: &[Name]) -> (Vec<Tested>, usize) {
         part: Part::Silent,
         boot: member.boot,
         is_alive: member.state == State::Alive,
+        is_left_behind: false,
     };
     (members.into_iter().map(tested).collect(), total)
 }

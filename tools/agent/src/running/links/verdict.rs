@@ -89,8 +89,10 @@ impl Round<'_> {
         let (there, back) = (self.call(sender, receiver), self.call(receiver, sender));
         let has_changed = [receiver, sender].iter().any(|at| self.members[*at].part == Part::Changed);
         let counters = self.reports[receiver].as_ref().map(|report| (report.before[sender], report.after[sender]));
+        let is_lossy = self.reports[sender].as_ref().is_some_and(|report| report.lossy[receiver]);
         Evidence::Certain(match counters {
             _ if receiver == sender => Link::Same,
+            _ if (there == Call::Answered || back == Call::Answered) && is_lossy => Link::Lossy,
             _ if there == Call::Answered || back == Call::Answered => Link::Hears,
             _ if has_changed => Link::Unknown,
             None => Link::Unknown,
@@ -117,6 +119,7 @@ mod tests {
         let report = |calls: [Call; 3], rise| Report {
             before: vec![counter; 3],
             calls: calls.to_vec(),
+            lossy: vec![false; 3],
             after: vec![counter, counter + rise, counter],
         };
         let second = second.map(|call| report([call, Answered, Answered], 0));

@@ -142,7 +142,7 @@ impl Count {
             span_us: micros(span),
             ..since(counters(handle), self.before)
         };
-        Tally { figures, ages, transit: self.transit.clone().unwrap_or_default(), clock_error_us: 0 }
+        Tally { figures, ages, transit: self.transit.clone().unwrap_or_default(), ..Tally::default() }
     }
 }
 

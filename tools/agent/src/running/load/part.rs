@@ -10,6 +10,8 @@ use super::count::{self, Count};
 use super::publish::Share;
 use super::reading::Reading;
 use crate::protocol::load::{Phase, Reply, Run, Tally};
+use crate::protocol::view::Route;
+use crate::running::convert;
 use crate::running::threads::locked;
 
 /// How often to look whether all rumors have arrived, once the publisher has finished.
@@ -112,6 +114,20 @@ impl<'a> Part<'a> {
         let tally = count.tally(&self.loads.cx.handle);
         drop(counting);
         let clock_error_us = self.offset.error_us(Offset::measure(&self.loads.cx, self.leader));
-        Some(self.reply(run, Some(Tally { clock_error_us, ..tally })))
+        Some(self.reply(run, Some(Tally { clock_error_us, routes: self.troubled_routes(), ..tally })))
+    }
+
+    fn troubled_routes(&self) -> Vec<(String, Route)> {
+        let (handle, mut found) = (&self.loads.cx.handle, Vec::new());
+        let links = handle.links().unwrap_or_default();
+        handle.visit_members(|member| {
+            let route = convert::route(&links, member.id);
+            if route.left_behind_ms.is_some()
+                || route.link.is_some_and(|link| link.lossy || link.congested_ms.is_some())
+            {
+                found.push((member.name.to_owned(), route));
+            }
+        });
+        found
     }
 }

@@ -11,7 +11,7 @@ use crate::running::log::recent::Recent;
 use crate::running::network::families;
 use crate::running::state::folds;
 use crate::running::threads::locked;
-use crate::terminal::output::{count, micros, named, named_of};
+use crate::terminal::output::{count, micros, named, named_of, percent};
 use crate::terminal::shell;
 
 /// How long a problem is shown after the node has last reported it by a notice. The node repeats the notice while the
@@ -102,6 +102,7 @@ pub fn find(status: &Status, snapshot: &Snapshot, monitor: &Monitor, recent: &Re
     of_standing(snapshot, &mut found);
     of_members(status, &snapshot.failed_lately, &mut found);
     of_unreturned(status, snapshot, &mut found);
+    of_routes(status, &mut found);
     of_links(status, &monitor.linked_zones, &mut found);
     of_data(status, &mut found);
     of_folder(snapshot, monitor, &mut found);
@@ -311,6 +312,29 @@ fn of_unreturned(status: &Status, snapshot: &Snapshot, found: &mut Found) {
             format!("{} not come back since this agent's start: {}", have(&names), named(&names)),
             "Start it again. If it is not needed any more, do nothing: this line ends an hour after the start",
         );
+    }
+}
+
+/// Finds the members that are too slow for a stream, and the links that lose packets.
+fn of_routes(status: &Status, found: &mut Found) {
+    let up = || status.members.iter().filter(|member| matches!(member.state.as_str(), "alive" | "suspect"));
+    let slow: Vec<String> = up().filter(|it| it.route.left_behind_ms.is_some()).map(|it| it.name.clone()).collect();
+    if !slow.is_empty() {
+        found.add(
+            Severity::Warning,
+            "left_behind",
+            format!("{} been too slow for a stream, and may lose rumors: {}", have(&slow), named(&slow)),
+            "The publisher no longer waits for such a member. Check its link and its processor, or publish less. This line \
+             ends a minute after it has caught up",
+        );
+    }
+    let (lossy, losses): (Vec<String>, Vec<f64>) =
+        up().filter_map(|it| Some((it.name.clone(), it.route.high_loss()?))).unzip();
+    if let Some(worst) = losses.into_iter().reduce(f64::max) {
+        let text = format!("Packets are lost on the way to {}", named(&lossy));
+        let advice =
+            format!("Up to {} in the last minute. Check the network; `bruit members` shows each link", percent(worst));
+        found.add(Severity::Warning, "lossy_link", text, &advice);
     }
 }
 

@@ -8,7 +8,7 @@ use bruit::NodeId;
 use bruit::internals::SeenVoters;
 use bruit::internals::metrics::SLOW_AFTER;
 use bruit::internals::net::{Ranges, Suspicion, Zone};
-use bruit::net::{Info, Member, Stats};
+use bruit::net::{Info, Links, Member, Stats};
 
 use super::keys_in_conflict::{Conflicts, KeysInConflict};
 use crate::protocol::view::{Storage, Stranded};
@@ -38,6 +38,7 @@ pub struct Snapshot {
     /// The members that are not up only because their zone cannot be reached.
     unreachable: HashSet<NodeId>,
     pub zones: Vec<Zone>,
+    pub links: Links,
     /// How many voters the agent sees, if its configuration declares any.
     pub voters: Option<SeenVoters>,
     pub suspicions: Vec<Suspicion>,
@@ -77,6 +78,7 @@ impl Snapshot {
         Self {
             suspicions: if answers && is_any_suspected { handle.suspicions().unwrap_or_default() } else { Vec::new() },
             conflicts: if answers { conflicts.still(shared) } else { conflicts.last() },
+            links: if answers { handle.links().unwrap_or_default() } else { Links::default() },
             failed_lately: shared.failures.names(),
             unreturned: if answers { unreturned(handle) } else { Vec::new() },
             storage: storage::described(handle),

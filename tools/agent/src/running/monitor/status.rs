@@ -167,6 +167,7 @@ fn members(shared: &Shared, snapshot: &Snapshot) -> Vec<Member> {
         tags: member.tags.iter().cloned().collect(),
         leaving: departures::is_leaving(&view, member),
         suspected_by: accusers(member),
+        route: convert::route(&snapshot.links, member.id),
     };
     found.into_iter().map(member).collect()
 }

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use bruit::NodeId;
+use bruit::net::Links;
 use bruit::seal::{KeyId, Sealing};
 use bruit::wire::State;
 use serde_json::Value;
@@ -15,7 +16,7 @@ use crate::protocol::view::{
 use crate::protocol::{Request, Subscribe, event};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
 use crate::running::clients::{farewells, lines, quotas, unread};
-use crate::running::convert::{fence, millis, phase, refused, zone};
+use crate::running::convert::{fence, millis, phase, refused, route, zone};
 use crate::running::membership::departures;
 use crate::running::monitor;
 use crate::running::network::seeds;
@@ -45,7 +46,9 @@ pub fn members(shared: &Shared) -> Members {
     found.sort_by(|a, b| b.is_self.cmp(&a.is_self).then_with(|| a.name.cmp(&b.name)));
     let heard: HashMap<NodeId, Duration> = shared.cx.handle.last_heard().into_iter().collect();
     let unreachable: HashSet<NodeId> = shared.cx.handle.unreachable_members().into_iter().collect();
-    let view = shared.cx.handle.own_view();
+    let (view, info) = (shared.cx.handle.own_view(), shared.cx.handle.info());
+    let answers = info.since_last_round < monitor::SLOW_AFTER;
+    let links = answers.then(|| shared.cx.handle.links().ok()).flatten().unwrap_or_default();
     Members {
         schema: 1,
         own: shared.cx.handle.name().to_string(),
@@ -57,10 +60,10 @@ pub fn members(shared: &Shared) -> Members {
                 if unreachable {
                     m.state = State::Alive;
                 }
-                Member { unreachable, leaving: departures::is_leaving(&view, &m), ..member(m, &heard) }
+                Member { unreachable, leaving: departures::is_leaving(&view, &m), ..member(m, &heard, &links) }
             })
             .collect(),
-        membership_fingerprint: fingerprint(shared.cx.handle.info().membership_fingerprint),
+        membership_fingerprint: fingerprint(info.membership_fingerprint),
     }
 }
 
@@ -75,7 +78,7 @@ fn fingerprint(n: u64) -> String {
     format!("{n:016x}")
 }
 
-fn member(m: bruit::net::Member, heard: &HashMap<NodeId, Duration>) -> Member {
+fn member(m: bruit::net::Member, heard: &HashMap<NodeId, Duration>, links: &Links) -> Member {
     Member {
         name: m.name.to_string(),
         id: m.id.to_string(),
@@ -90,6 +93,7 @@ fn member(m: bruit::net::Member, heard: &HashMap<NodeId, Duration>) -> Member {
         boot_id: m.boot.to_string(),
         unreachable: false,
         leaving: false,
+        route: route(links, m.id),
     }
 }
 

@@ -4,6 +4,7 @@
 use std::io::{self, BufReader, ErrorKind, Write};
 use std::time::{Duration, Instant};
 
+use bruit::Class;
 use bruit::net::Delivery;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::sockopt::set_socket_send_buffer_size;
@@ -20,16 +21,25 @@ use crate::running::shared::Shared;
 use crate::running::system::heap;
 use crate::terminal::output;
 
-/// Rumors are written as soon as they take this many bytes.
-const WRITE_AFTER: usize = 60 << 10;
-/// The size of the socket's send buffer. Linux doubles it.
-const SEND_BUFFER: usize = 96 << 10;
-/// Its size when the agent ends. The difference is room for the last lines to a client that does not read.
+/// The pace of most rumors.
+const DEEP: Pace = Pace { write_after: 60 << 10, send_buffer: 96 << 10 };
+/// The pace of bulk rumors. They wait in the subscriber's queue, where others can pass them, and not in the socket.
+const SHALLOW: Pace = Pace { write_after: 8 << 10, send_buffer: 8 << 10 };
+/// The size of the socket's send buffer when the agent ends. The difference is room for the last lines to a client that does not read.
 const LAST_SEND_BUFFER: usize = 256 << 10;
 /// How often a thread whose client does not read checks the limit of all subscribers, and whether the agent ends.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
 /// The text in the only request that may follow a subscription.
 const UNSUBSCRIBE: &str = "\"unsubscribe\"";
+
+/// How far the agent may be ahead of a client.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Pace {
+    /// Rumors are written as soon as they take this many bytes.
+    write_after: usize,
+    /// The size of the socket's send buffer. Linux doubles it.
+    send_buffer: usize,
+}
 
 /// Sends each rumor of the topic, until the client unsubscribes or closes the connection.
 pub fn rumors(reader: &mut BufReader<&Stream>, shared: &Shared, asked: &Subscribe) -> io::Result<()> {
@@ -44,13 +54,13 @@ pub fn rumors(reader: &mut BufReader<&Stream>, shared: &Shared, asked: &Subscrib
     send_document(&mut stream, &answers::subscribed(shared, what))?;
     stream.set_nonblocking(true)?;
     // If the system refuses, a client that does not read may miss its last lines.
-    let _ = set_socket_send_buffer_size(stream, SEND_BUFFER);
+    let _ = set_socket_send_buffer_size(stream, DEEP.send_buffer);
     let closer = subscription.subscriber.closer();
     let read = |lines: Lines<'_>| {
         lines.take_while(|line| matches!(line, Line::Text(text) if !text.contains(UNSUBSCRIBE))).for_each(drop);
         closer.close();
     };
-    let mut client = Client { stream, shared, subscription, framing: asked.framing, has_made_room: None };
+    let mut client = Client { stream, shared, subscription, framing: asked.framing, pace: DEEP, has_made_room: None };
     duplex::run(reader, read, || {
         let (mut encoder, mut bytes) = (Encoder::default(), Vec::new());
         while client.has_made_room.is_some() || client.subscription.subscriber.wait(Duration::MAX) {
@@ -68,6 +78,7 @@ struct Client<'a> {
     shared: &'a Shared,
     subscription: RumorSubscription<'a>,
     framing: Framing,
+    pace: Pace,
     /// The number of rumors that it has lost with its queue, while it has only the smallest one.
     has_made_room: Option<u64>,
 }
@@ -83,12 +94,15 @@ impl Client<'_> {
             }
         }
         encoder.refresh();
-        let mut looked_for = None;
-        while bytes.len() < WRITE_AFTER
+        let (mut looked_for, mut pace) = (None, DEEP);
+        while bytes.len() < pace.write_after
             && let Some(delivery) = subscriber.try_next()
         {
             let origin = match &delivery {
-                Delivery::Rumor(rumor) => Some(rumor.id.origin),
+                Delivery::Rumor(rumor) => {
+                    pace = if rumor.class == Class::Bulk { SHALLOW } else { pace };
+                    Some(rumor.id.origin)
+                }
                 Delivery::Lost { origin, .. } | Delivery::Reread { origin, .. } => Some(*origin),
                 Delivery::Resync { .. } => None,
             };
@@ -98,6 +112,9 @@ impl Client<'_> {
                 names.look_for(origin, &cx.handle);
             }
             encoder.write(&delivery, self.framing, names, bytes);
+        }
+        if std::mem::replace(&mut self.pace, pace) != pace && !subscriptions.is_cut() {
+            let _ = set_socket_send_buffer_size(self.stream, pace.send_buffer);
         }
     }
 

@@ -61,7 +61,11 @@ pub fn checks(status: &Status) -> Vec<Check> {
             with_node("no shared key is in conflict".into()),
         ),
         ("storage", &["store_failed", "files_lost", "file_damaged", "bad_key_file"], with_node(storage)),
-        ("network", &["narrow_path", "kernel_drops"], with_node("the agent's socket has not overflowed lately".into())),
+        (
+            "network",
+            &["narrow_path", "kernel_drops", "left_behind", "lossy_link"],
+            with_node("the agent's socket has not overflowed lately".into()),
+        ),
     ];
     let mut checks = Vec::new();
     for (check, kinds, fine) in &groups {

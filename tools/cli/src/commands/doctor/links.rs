@@ -28,7 +28,10 @@ fn faults(links: &TestedLinks) -> Vec<Check> {
     let (check, advice): (fn(_, _, _) -> _, _) = if links.broken > 0 {
         (Check::critical, "Check the firewalls and routes between them, for UDP in both directions")
     } else {
-        (Check::warning, "If these members run, check the firewalls and routes to them, for UDP in both directions")
+        (
+            Check::warning,
+            "If these members run, check their load, and the network and firewalls on the way, for UDP in both directions",
+        )
     };
     let rest = links.findings.len().saturating_sub(FINDINGS_MAX);
     let more = (rest > 0).then(|| format!("and {}, which --json lists", count(rest, "further fault")));

@@ -7,6 +7,7 @@ use bruit_agent::protocol::view::Distribution;
 use bruit_agent::terminal::output::{BAD, BOLD, Cell, PLAIN, Paint, Table, bytes, micros};
 use serde::Serialize;
 
+use super::hindrances::Hindrances;
 use super::intervals::Interval;
 use super::member::Silent;
 
@@ -22,6 +23,8 @@ pub struct Hosts {
     pub hosts: Vec<Host>,
     /// The agents that have not reported.
     pub silent: Vec<Silent>,
+    /// The members and links that were too slow.
+    pub held_back_by: Hindrances,
     /// The traffic that the measurement itself has caused.
     pub overhead: Overhead,
     /// The figures of each interval that has ended while rumors were published.
@@ -153,6 +156,7 @@ impl Hosts {
             ]);
         }
         let mut text = if all == 0 { String::new() } else { format!("\n{}", table.render(paint)) };
+        text += &self.held_back_by.text(paint);
         if !self.silent.is_empty() {
             let title = format!("{} without a report:", self.silent.len());
             text += &format!("\n{}\n", paint.paint(BOLD, &title));

@@ -107,7 +107,7 @@ impl<'a> Inquiry<'a> {
         if let Some(listed) = &self.listed {
             return Ok(listed.others.clone());
         }
-        let Members { own, members, .. } = self.lead.client.ask(&Request::Members {})?;
+        let Members { own, members, .. } = self.members()?;
         let others = members.iter().filter(|member| member.id != self.info.id);
         let mut others: Vec<Participant> = others.filter_map(Participant::new).collect();
         others.sort_by(|a, b| a.name.cmp(&b.name));
@@ -280,10 +280,15 @@ impl<'a> Inquiry<'a> {
         Ok(taken.into_values().collect())
     }
 
+    /// Returns the members as the leader sees them.
+    pub fn members(&mut self) -> Result<Members, Failure> {
+        self.lead.client.ask(&Request::Members {})
+    }
+
     /// Notes the agents that have not answered, each with the reason.
     fn note_silent(&mut self, agents: Vec<Participant>) -> Result<(), Failure> {
         if !agents.is_empty() {
-            let members: Members = self.lead.client.ask(&Request::Members {})?;
+            let members = self.members()?;
             self.silent.extend(agents.into_iter().map(|it| Silent { why: it.why_silent(&members), name: it.name }));
         }
         match self.silent.first() {

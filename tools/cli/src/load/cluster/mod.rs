@@ -4,6 +4,7 @@
 //! Each payload has its scheduled time by the leader's clock. The other agents compare their clocks with that one, and
 //! report how wrong they can be.
 
+mod hindrances;
 mod hosts;
 mod inquiry;
 mod intervals;
@@ -23,6 +24,7 @@ use bruit_agent::terminal::progress::Line;
 
 use super::Load;
 use super::report::{Measured, Outcome};
+use hindrances::Hindrances;
 use hosts::{Host, Overhead};
 use inquiry::Inquiry;
 use intervals::{Interval, Intervals};
@@ -52,8 +54,10 @@ pub fn measure(load: &Load, control: &Control, listed: Option<Listed>, name: &st
     let (settled, reports) = (inquiry.settle()?, Instant::now());
 
     let (leader, counting, mut total) = (inquiry.info.name.clone(), ready.len(), Tally::default());
+    let mut held_back_by = Hindrances::default();
     let mut hosts = inquiry.report(ready, published.published, &of_leader, |name, tally| {
         total.merge(&tally);
+        tally.routes.iter().for_each(|(to, route)| held_back_by.add(name, to, route, start.elapsed()));
         let own = if name == leader { of_leader.published } else { shares.of(name).unwrap_or(0) };
         Host::of_report(name, &tally, published.published - own)
     })?;
@@ -71,6 +75,9 @@ pub fn measure(load: &Load, control: &Control, listed: Option<Listed>, name: &st
         let own = between(&before, &settled);
         total.figures = counters::sum(total.figures, own);
         hosts.insert(0, Host::of_publisher(&leader, &own));
+        for member in inquiry.members()?.members {
+            held_back_by.add(&leader, &member.name, &member.route, start.elapsed());
+        }
     }
     // An age is wrong by the errors of both its publisher and its reader.
     let publishers = hosts.iter().filter(|host| shares.of(&host.name).is_some());
@@ -83,7 +90,7 @@ pub fn measure(load: &Load, control: &Control, listed: Option<Listed>, name: &st
         total,
         by_node: hosts.iter().skip(usize::from(is_listed)).map(|host| host.delivered.unwrap_or_default()).collect(),
         allocations: inquiry.allocations()?.zip(allocated_before).map(|(after, before)| after.saturating_sub(before)),
-        hosts: Some(Hosts { hosts, silent: inquiry.silent, overhead, intervals }),
+        hosts: Some(Hosts { hosts, silent: inquiry.silent, held_back_by, overhead, intervals }),
         dropped_out,
     };
     Ok(Outcome::new(&load, measured))

@@ -120,6 +120,30 @@ fn doctor_names_a_one_way_link_and_failures_point_there() {
     doctor(1, "ok: all 12 links between 4 members work");
 }
 
+#[test]
+fn a_lossy_host_is_named_by_every_tool() {
+    let Some(cluster) = Cluster::start("links-lossy", "eu1 eu2 eu3 eu4") else { return };
+    let (asked, finding) = (&cluster.agents[0], "5 % of the packets or more are lost from eu1, eu2, eu3 to eu4");
+    let rule = format!("add rule ip cut in ip daddr {} numgen random mod 100 < 30 drop\n", address(3));
+    cluster.hosts.nft(1, &rule).expect("a valid rule");
+    until("doctor finds it without any load", || said(&asked.ask(&["doctor", "--json"]), "links").contains(finding));
+    cluster.shows(Some(finding), |receiver, _| if receiver == "eu4" { "lossy" } else { "hears" });
+
+    let load = asked.ask(&["load", "--cluster", "--rate", "200", "--duration", "1s"]);
+    assert!(load.stdout.contains("the link from eu1 to eu4 "), "{load:?}");
+    let members: Value = serde_json::from_str(&asked.ask(&["members", "--json"]).stdout).expect("JSON");
+    let link = &members["members"][3]["link"];
+    assert!(link["lossy"] == true && link["loss"].as_f64() < Some(0.6) && link["rtt_us"].is_u64(), "{members}");
+    assert!(asked.ask(&["members"]).stdout.contains(" loss "));
+    assert!(cluster.hosts.get(1, "/status.json").contains("Packets are lost on the way to eu4"));
+    assert!(
+        cluster.hosts.get(1, "/metrics").lines().any(|it| it.starts_with("bruit_link_loss_ratio{member=\"eu4\"} 0."))
+    );
+
+    cluster.cut(&[]);
+    until("doctor finds it mended", || said(&asked.ask(&["doctor", "--json"]), "links").starts_with("ok"));
+}
+
 /// The page's agent reaches the zone `us` only through the zone `ap`.
 #[test]
 fn one_way_links_between_zones_are_shown() {

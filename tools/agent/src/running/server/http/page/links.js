@@ -3,6 +3,7 @@ const FINDINGS = 6;
 const linkText = {
   same: receiver => receiver,
   hears: (receiver, sender) => `${receiver} hears ${sender}`,
+  lossy: (receiver, sender) => `${receiver} hears ${sender}, but packets are lost`,
   deaf: (receiver, sender) => `${receiver} does not hear ${sender}`,
   one_way: (receiver, sender) => `${receiver} hears ${sender}, but gets no answer`,
   no_answer: (receiver, sender) => `${receiver} gets no answer from ${sender}`,
@@ -91,7 +92,7 @@ function gaps({ members: tested, total }) {
 
 // Returns the first fault in the picture, if there is one, in the form of a problem.
 function linkProblems() {
-  const advice = "Check the firewalls and routes between them, for UDP in both directions. The picture below shows each link";
+  const advice = "Check these hosts, and the network and firewalls between them, for UDP in both directions. The picture below shows each link";
   return linkFaults.slice(0, 1).map(text => ({ kind: "links", severity: "warning", text, advice }));
 }
 

@@ -6,13 +6,18 @@ let by = "state", descending = false, rowsMax = ROWS;
 
 const named = m => m.leaving && m.state === "alive" ? "leaving" : word[m.state] ?? m.state;
 function putState(node, m) {
-  put(node, named(m) + (m.suspected_by?.length ? ` by ${m.suspected_by.join(", ")}` : ""));
+  put(node, named(m) + (m.suspected_by?.length ? ` by ${m.suspected_by.join(", ")}` : "") + (m.left_behind_ms == null ? "" : ", left behind"));
   attribute(node, "class", `state ${m.state in word ? m.state : ""}`);
 }
 
+// While a stream uses the link to a member, its round trip is newer than that of the probes.
+const roundTrip = ({ link, rtt_us }) => link?.sent_bytes_s ? link.rtt_us ?? rtt_us : rtt_us ?? link?.rtt_us;
+const percent = share => share == null ? "" : `${(share * 100).toFixed(share > 0 && share < 0.0995 ? 1 : 0)} %`;
+
 const value = {
   name: m => m.name, zone: m => m.zone, addr: m => m.addr, state: m => order[m.state] ?? 9,
-  rtt: m => m.rtt_us ?? Infinity, heard: m => m.last_heard_ms ?? -1,
+  rtt: m => roundTrip(m) ?? Infinity, loss: m => m.link?.loss ?? -1, sent: m => m.link?.sent_bytes_s ?? -1,
+  heard: m => m.last_heard_ms ?? -1,
 };
 const collator = new Intl.Collator("en", { numeric: true });
 function compare(a, b) {
@@ -38,8 +43,9 @@ function members() {
   const found = status.members.filter(fits).sort((a, b) => (b === exact) - (a === exact) || compare(a, b));
   const shown = found.slice(0, rowsMax), total = status.members.length;
   put($("#shown"), found.length === total ? count(total) : `${count(found.length)} of ${count(total)}`);
+  $("#members").classList.toggle("has-links", status.members.some(m => m.link));
   const make = () => {
-    const tr = row("fit", "fit", "fit zone", "number", "number", "fit mono", "fit tags")();
+    const tr = row("fit", "fit", "fit zone", "number", "number of-link", "number of-link", "number", "fit mono", "fit tags")();
     box(tr.cells[0]).append(element("a"));
     return tr;
   };
@@ -47,9 +53,10 @@ function members() {
     const own = m.name === status.agent.name;
     linkTo($("a", tr), m.name, m.name + (own ? "\u00a0*" : ""));
     putState(box(tr.cells[1]), m);
-    [m.zone, own || m.state !== "alive" ? "" : micros(m.rtt_us), own ? "" : since(m.last_heard_ms), m.addr]
-      .forEach((text, at) => putWhole(box(tr.cells[at + 2]), text));
-    putPieces(box(tr.cells[6]), tagsOf(m).flatMap(([key, value], at) => [at ? " " : "", key, "=", value]));
+    [m.zone, own || m.state !== "alive" ? "" : micros(roundTrip(m)), percent(m.link?.loss), m.link ? bytes(m.link.sent_bytes_s) : "",
+      own ? "" : since(m.last_heard_ms), m.addr].forEach((text, at) => putWhole(box(tr.cells[at + 2]), text));
+    tr.cells[4].classList.toggle("lossy", !!m.link?.lossy);
+    putPieces(box(tr.cells[8]), tagsOf(m).flatMap(([key, value], at) => [at ? " " : "", key, "=", value]));
     tr.classList.toggle("chosen", m.name === chosen);
   });
   const more = $("#more"), rest = found.length - shown.length;
