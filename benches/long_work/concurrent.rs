@@ -116,8 +116,13 @@ pub fn chain(meter: &mut dyn Meter, count: u32) -> Network<'_> {
     network.phase = "the last value expires";
     set(&mut network, 1, b"last", Some(Span::millis(100)));
     network.run(200);
-    // They stay hidden while a value that they have overwritten has not arrived.
-    assert!((0..3).all(|number| network.node(number).merged(b"leader").is_none()));
+    // Its writer retracts the chain, which goes when all have the retraction.
+    let is_gone = (0..6_000).any(|_| {
+        assert!((0..3).all(|number| network.node(number).merged(b"leader").is_none()));
+        network.run(100);
+        (0..3).all(|number| held(&network, number) == 0)
+    });
+    assert!(is_gone, "{} values are held", held(&network, 0));
     network.phase = "they set it again";
     in_turn(&mut network);
     (network.phase, network.cut) = ("a member returns that has missed the expiry", 1);

@@ -190,6 +190,7 @@ impl Descent {
         budget: &mut Budget,
     ) {
         budget.spend_on(&states.store, slot);
+        budget.spend(Budget::SEARCH);
         if states.reader().named_only_by(&[slot], None, going).is_none() {
             return states.drop_obsolete(cx, slot);
         }
