@@ -63,7 +63,7 @@ pub struct Options {
     pub rumors: usize,
     /// The number of publications of the greatest length that may wait for the event loop. Many more short ones fit.
     /// Default: 256. When the queue is full, [`Handle::publish`](super::Handle::publish) waits for room, and `try_publish`
-    /// fails. A longer queue accepts longer bursts.
+    /// fails. A longer queue accepts longer bursts, except of bulk rumors.
     pub publications: usize,
 }
 

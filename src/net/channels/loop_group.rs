@@ -329,8 +329,10 @@ mod tests {
             let began = Instant::now();
             while !is_done() {
                 assert!(began.elapsed() < PATIENCE, "the counter is at {}", all.last.load(SeqCst));
-                // A node that holds too many unsent rumors refuses further ones.
-                let _ = node.publish(Topic::from_u64(1), Class::Urgent, &[0; 1_000]);
+                // `publish` would wait for the event loop, which waits for this thread.
+                if node.try_publish(Topic::from_u64(1), Class::Urgent, &[0; 1_000]).is_err() {
+                    std::thread::yield_now();
+                }
             }
         };
         let is_beyond_window = || all.last.load(SeqCst) > 960;

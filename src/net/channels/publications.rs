@@ -51,8 +51,8 @@ struct Common {
     queued: CachePadded<Queued>,
     /// The sequence number of the last rumor that the node has accepted.
     published: CachePadded<AtomicU64>,
-    /// Whether the gate is closed, for urgent rumors and for the others.
-    gates: [AtomicBool; 2],
+    /// Whether the gate of each class is closed.
+    gates: [AtomicBool; 3],
     /// The number of rumors that may pass a closed gate.
     passes: AtomicU64,
     has_ended: AtomicBool,
@@ -108,6 +108,8 @@ pub(crate) struct Publications {
     batch_max: (u8, usize),
     /// Whether the ring has more room than when the publishers were last woken.
     has_more_room: bool,
+    /// The length of a burst that no gate refuses, unless it is bulk.
+    burst: u64,
     /// The time since which a gate is closed.
     closed_since: Option<Instant>,
     /// The number of rumors that had left the node when room was last offered.
@@ -131,6 +133,7 @@ pub(crate) fn publications(slots: usize, limits: &Limits) -> (Publisher, Publica
         heading: FIRST_HEADING,
         batch_max,
         has_more_room: false,
+        burst: slots as u64,
         closed_since: None,
         released: 0,
     };
@@ -167,7 +170,7 @@ impl Publisher {
             return Some(Err(CommandError::Stopped));
         }
         let take_pass = || common.passes.try_update(Relaxed, Relaxed, |passes| passes.checked_sub(1)).is_ok();
-        if common.gates[usize::from(!is_urgent)].load(Relaxed) && !take_pass() {
+        if common.gates[class as usize].load(Relaxed) && !take_pass() {
             return None;
         }
         let mut writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
@@ -271,7 +274,9 @@ impl Publications {
     /// Closes the gates of the classes of which the node is full, and opens the others. Wakes the publishers if that or the
     /// ring gives them room. `released` rumors have left the node so far.
     pub(crate) fn offer_room(&mut self, now: Instant, is_full: impl Fn(Class) -> bool, released: u64) {
-        let closed = [Class::Urgent, Class::Normal].map(is_full);
+        let has_backlog = || self.end().saturating_sub(released) >= self.burst;
+        let closed = [Class::Urgent, Class::Normal, Class::Bulk]
+            .map(|class| is_full(class) && (class == Class::Bulk || has_backlog()));
         for (gate, is_closed) in self.common.gates.iter().zip(closed) {
             if gate.load(Relaxed) != is_closed {
                 gate.store(is_closed, Relaxed);
@@ -341,9 +346,21 @@ mod tests {
         let (publisher, mut publications) = publications(8, &Limits::default());
         let mut pass = |millis, released| {
             publications.offer_room(Instant::ZERO + Span::millis(millis), |_| true, released);
-            (0..99).take_while(|_| put(&publisher, Class::Urgent, b"").is_ok()).count()
+            (0..99).take_while(|_| put(&publisher, Class::Bulk, b"").is_ok()).count()
         };
         assert_eq!([pass(0, 10), pass(100, 20), pass(900, 20), pass(1_000, 30)], [0, 0, 0, 5]);
+    }
+
+    #[test]
+    fn no_gate_refuses_a_burst_as_long_as_the_queue() {
+        for class in [Class::Urgent, Class::Normal] {
+            let (publisher, mut publications) = publications(8, &Limits::default());
+            let is_accepted = |_: &_| {
+                publications.offer_room(Instant::ZERO, |_| true, 0);
+                put(&publisher, class, b"").is_ok()
+            };
+            assert_eq!((0..99).take_while(is_accepted).count(), 8);
+        }
     }
 
     #[test]
