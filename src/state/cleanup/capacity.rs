@@ -25,7 +25,7 @@ use arrayvec::ArrayVec;
 use super::logs::Garbage;
 use crate::bounded::{EntrySlot, LogSlot};
 use crate::context::{Context, Message, Sender, Setting};
-use crate::members::Members;
+use crate::members::{LOCAL_SLOT, Members};
 use crate::state::chains::Descent;
 use crate::state::chores::Chore;
 use crate::state::encoding::{Contribution, Removals};
@@ -35,7 +35,7 @@ use crate::state::repair::serve::WANTS_WINDOW;
 use crate::state::shared::values::is_set;
 use crate::state::spread::store_entries::Replaced;
 use crate::state::store::{Budget, Full, HEADER_KEY, HEADER_LEN, Log, LogId, LogKind, Stamp, Store, Used};
-use crate::state::{Reader, States, answer};
+use crate::state::{Reader, States, answer, push_answer};
 use crate::types::{Instant, NodeId, Phase, Refusal, Span};
 use crate::wire::{Draft, StateHead, StateWant, WholePage};
 
@@ -462,6 +462,24 @@ impl FullStore<'_> {
             && let Some(after) = self.states.scans.begin(self.cx.now(), record.id(), first, until)
         {
             ask_for_rest(self.cx, sender, record.id(), after);
+        }
+    }
+
+    /// Asks the writer of an account that the unset in `slot` waits for, for its log. Only that member may know that the account is
+    /// gone, and the comparisons of full stores become rare.
+    pub fn ask_writer_of_target(&mut self, slot: EntrySlot) {
+        let (keys, now) = (self.states.reader(), self.cx.now());
+        let Some(unset) = keys.held_at(slot).filter(|_| keys.is_overfull(self.cx)) else { return };
+        let with_writer = |named: Stamp| {
+            let log = keys.store.get(keys.contribution_in(named.log(), unset.key)?.slot).log();
+            keys.writer_slot(&self.members.table, log).filter(|it| *it != LOCAL_SLOT).map(|it| (named.log(), it))
+        };
+        let target = unset.named_stamps().find_map(with_writer);
+        if let Some((log, writer)) = target
+            && let Some(after) = self.states.scans.begin(now, log, 0, now + self.members.settle_time())
+        {
+            let want = StateWant { owner: log.owner, life: log.generation, after };
+            push_answer(self.cx, self.members.table.outgoing(writer, Message::StateWant { want }));
         }
     }
 

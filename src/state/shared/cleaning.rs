@@ -330,6 +330,9 @@ impl Cleaner<'_> {
         let has_shown = self.states.store.removals.contains(slot);
         if keys.is_needed_unset(unset.key, unset.stamp, &unset) || !(has_shown || unset.named_stamps().all(is_gone)) {
             self.states.store.removals.remove(slot);
+            if born.age(self.cx.now()) >= self.members.settle_time() {
+                self.states.full_store(self.cx, self.members).ask_writer_of_target(slot);
+            }
             return Outcome::Waits;
         }
         self.states.store.removals.insert(slot);
