@@ -58,7 +58,7 @@ pub(crate) struct Deliveries {
     /// What was lost in front of the first entry.
     missed: Missed,
     pub position: Option<Position>,
-    /// The time at which rumors were last queued while the queue was empty.
+    /// The time at which an entry was last queued while the queue was empty.
     pub filled_at: Instant,
 }
 
@@ -84,7 +84,10 @@ impl Deliveries {
         self.ring.is_empty() && self.missed == Missed::default()
     }
 
-    pub fn push(&mut self, due: Due) {
+    pub fn push(&mut self, now: Instant, due: Due) {
+        if self.ring.is_empty() {
+            self.filled_at = now;
+        }
         while !self.ring.push(due) {
             self.miss_first();
         }
@@ -117,5 +120,20 @@ impl Deliveries {
     /// Takes the report of what was lost in front of the first entry.
     pub fn take_missed(&mut self) -> Option<Missed> {
         Some(core::mem::take(&mut self.missed)).filter(|missed| *missed != Missed::default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Span;
+
+    /// The store keeps the batches of a queue that has just been filled.
+    #[test]
+    fn a_report_fills_the_queue_as_rumors_do() {
+        let (mut deliveries, now) = (Deliveries::new(&Limits::default()), Instant::ZERO + Span::secs(5));
+        deliveries.push(now, Due::Lost { origin: NodeId::from_u64(1), boot: 1, from: 1, to: 1 });
+        deliveries.push(now + Span::secs(1), Due::Rumors { index: 0, serial: 0, readers: Readers::default() });
+        assert_eq!(deliveries.filled_at, now);
     }
 }

@@ -85,10 +85,7 @@ impl Rumors {
             let batch = self.store.get_mut(index);
             batch.unread += 1;
             cx.counters.rumors_delivered += u64::from(readers.any().count_ones());
-            if cx.deliveries.first().is_none() {
-                cx.deliveries.filled_at = cx.now();
-            }
-            cx.deliveries.push(Due::Rumors { index, serial: batch.serial, readers });
+            cx.deliveries.push(cx.now(), Due::Rumors { index, serial: batch.serial, readers });
         }
     }
 

@@ -30,7 +30,7 @@ pub(crate) fn report_lost(cx: &mut Context, record: &Origin, from: u64, to: u64)
 /// Reports that the rumors `from..=to` of an origin are lost.
 pub(crate) fn emit_lost(cx: &mut Context, (origin, boot): Instance, from: u64, to: u64) {
     cx.counters.rumors_lost = cx.counters.rumors_lost.saturating_add(to - from + 1);
-    cx.deliveries.push(Due::Lost { origin, boot, from, to });
+    cx.deliveries.push(cx.now(), Due::Lost { origin, boot, from, to });
 }
 
 impl BeforeJoin {
