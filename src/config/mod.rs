@@ -366,12 +366,12 @@ pub struct Config {
     /// and causes more traffic. With 0, what gossip has missed stays missing.
     pub repair_per_second: u32,
     /// The budget of datagrams a second: at least 100. It does not hold back probes, their answers, the acks of rumors, the messages of
-    /// [fences](Params::with_fence), and those by which a node leaves. Default: 20,000 (LAN and local), 2,000 (WAN). A
+    /// [fences](Params::with_fence), answers to old packet counters, and those by which a node leaves. Default: 20,000 (LAN and local), 2,000 (WAN). A
     /// core can send about 100,000 a second. With a higher value, storms end sooner and take more of the link. A stream
     /// of rumors may exceed the default, see [`bytes_per_second`](Self::bytes_per_second).
     pub datagrams_per_second: u32,
     /// The budget of bytes a second: at least 100,000. It does not hold back probes, their answers, the acks of rumors, votes for
-    /// [fences](Params::with_fence), and the messages by which a node leaves. Default: 16 MB (LAN and local), 1 MB
+    /// [fences](Params::with_fence), answers to old packet counters, and the messages by which a node leaves. Default: 16 MB (LAN and local), 1 MB
     /// (WAN), which is an eighth of a link of 1 Gb/s, and a twelfth of one of 100 Mb/s. With a higher value, storms end
     /// sooner and take more of the link.
     ///

@@ -2,7 +2,7 @@
 //! bytes per second.
 //!
 //! The limits per second ([`Config::datagrams_per_second`]) do not apply to probes, to answers to probes, to the
-//! messages of fences (votes, requests for them, and seatings), and to messages in which a node announces that it
+//! messages of fences (votes, requests for them, and seatings), to answers to old packet counters, and to messages in which a node announces that it
 //! leaves. So datagrams with such a message are not counted. A node that was idle may first send a burst, as large as
 //! the traffic that its limits allow in a fifth of a second. So within a second it may send at most six fifths of the
 //! rate. This check counts the datagrams and bytes of each node in successive windows of one second.
@@ -23,7 +23,7 @@ const WINDOW: Span = Span::secs(1);
 /// So many pings in a window show that probes cause each other. Fast suspicion sends at most 2,000.
 const PINGS_MAX: u32 = 3_000;
 /// The kinds of messages that nodes send regardless of the limits per second.
-const EXEMPT: [u8; 10] = [
+const EXEMPT: [u8; 11] = [
     Kind::Ping.code(),
     Kind::Ack.code(),
     Kind::PingRequest.code(),
@@ -32,6 +32,7 @@ const EXEMPT: [u8; 10] = [
     ExtensionKind::VoteRequest.code(),
     ExtensionKind::Vote.code(),
     ExtensionKind::Seating.code(),
+    ExtensionKind::CounterSeen.code(),
     ExtensionKind::Poll.code(),
     ExtensionKind::Report.code(),
 ];
