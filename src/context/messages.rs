@@ -114,7 +114,7 @@ messages! {
     Poll { event_loop: u8 } Bare,
     /// The ack and the progress for an event loop of the receiver.
     Report { event_loop: u8 } Bare,
-    /// A digest that shows which rumors this node itself has published. The receiver is a member of another zone.
+    /// A digest that shows which rumors this node itself has published. The receiver is in another zone, or knows of none.
     OwnDigest Alone,
     /// Requests the missing rumors of one publisher (origin). `origin` is its slot in the table of origins.
     RumorWants { origin: OriginSlot } WithUpdates,

@@ -30,7 +30,7 @@ use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::Limits;
 use crate::context::{Context, Message, Sender, Timer};
 use crate::members::Members;
-use crate::types::{Instant, NodeId, Span};
+use crate::types::{Instant, NodeId, Phase, Span};
 use crate::wire::{BODY_ON_EVERY_PATH, RawSequence, Writer};
 
 /// The [quiet time](quiet_time) is a gossip interval divided by this number.
@@ -345,6 +345,16 @@ impl Flow {
             stream.note_progress(cx, slot, progress);
             self.review(origins, cx, members, origin);
         }
+        // A member that has missed all rumors of this node so far cannot report them, and no later one would reach it.
+        if report.head.is_answer != 0
+            && !report.streams.iter().any(|raw| is_own(cx, NodeId::from_u64(raw.origin.get()), raw.boot.get()))
+            && self.links.get(id).peer == self.links.peer_for(members, slot, cx.me.id)
+            && let Some(origin) = origins.find(cx.me.id, cx.me.boot.tag())
+            && self.streams.get_mut(origin).is_some_and(|stream| stream.note_omission(cx, slot))
+        {
+            cx.push(members.table.outgoing(slot, Message::OwnDigest));
+            self.review(origins, cx, members, origin);
+        }
     }
 
     /// Passes the progress of a stream on: to the peers that have asked for it, or to this node's own window.
@@ -372,7 +382,7 @@ impl Flow {
     /// Leaves slow children behind, and repeats the polls on the links and for the streams that still wait.
     pub(crate) fn on_streams_timer(&mut self, origins: &mut Origins, cx: &mut Context, members: &Members) {
         if !cx.is_member() {
-            return;
+            return self.keep_waiting(cx);
         }
         let passed = cx.now().since(self.streams.judged_at).min(cx.params.gossip_interval / TICK_PART);
         self.streams.judged_at = cx.now();
@@ -389,6 +399,14 @@ impl Flow {
             } else {
                 self.links.drop_backlog(id);
             }
+        }
+        self.keep_waiting(cx);
+    }
+
+    /// Keeps the timer running while this node awaits a confirmation, also if no poll is under way, as while it joins again.
+    pub(super) fn keep_waiting(&self, cx: &mut Context) {
+        if self.own.awaits_confirmation() && cx.phase() != Phase::Left && !cx.is_armed(Timer::Streams) {
+            cx.arm(Timer::Streams, cx.now() + cx.params.gossip_interval);
         }
     }
 

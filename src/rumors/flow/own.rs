@@ -159,6 +159,10 @@ impl OwnWindow {
         sequence <= self.confirmed()
     }
 
+    pub fn awaits_confirmation(&self) -> bool {
+        !self.marks.is_empty()
+    }
+
     /// Counts all that was released as confirmed.
     pub fn confirm_all(&mut self) {
         while self.marks.pop().is_some() {}

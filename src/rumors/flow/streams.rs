@@ -24,6 +24,8 @@ const PATIENCE_MIN: Span = Span::millis(200);
 /// A child that has the rumors may wait this many times as long for its own children and subscribers. It leaves them behind
 /// sooner, so this limit only ends a circle of waits.
 const STUCK_FACTOR: u32 = 6;
+/// A child that omits the stream from this many answers has no record of it, or no room for one. It is not waited for.
+const OMISSIONS_MAX: u8 = 64;
 /// A stream is no longer fast after this many gossip intervals without a poll. A child that has kept up by itself for as
 /// long is waited for again.
 const MEMORY_INTERVALS: u32 = 10;
@@ -72,6 +74,8 @@ pub(crate) struct Child {
     waited: Span,
     /// The time for which `progress.done` has not moved, although it should.
     stuck: Span,
+    /// The number of its answers in succession that have omitted the stream.
+    omissions: u8,
     /// The time since which it no longer gets the stream from this node.
     pruned_at: Option<Instant>,
 }
@@ -188,9 +192,9 @@ impl Stream {
         let progress = Progress { arrived: done, done, room, is_left_behind: false, carries: u64::MAX, round_trip };
         for &slot in slots {
             if self.children.iter().all(|child| child.slot != slot) {
-                let (waited, stuck) = (Span::ZERO, Span::ZERO);
+                let (standing, waited, stuck) = (Standing::New, Span::ZERO, Span::ZERO);
                 let child =
-                    Child { slot, standing: Standing::New, progress, target: done, waited, stuck, pruned_at: None };
+                    Child { slot, standing, progress, target: done, waited, stuck, omissions: 0, pruned_at: None };
                 // Further ones have the protection of their links only.
                 let _fits = self.children.try_push(child);
             }
@@ -204,6 +208,7 @@ impl Stream {
         if progress.done > child.progress.done {
             child.stuck = Span::ZERO;
         }
+        child.omissions = 0;
         let was = core::mem::replace(&mut child.progress, progress);
         match child.standing {
             Standing::New if progress.is_left_behind => {
@@ -224,6 +229,18 @@ impl Stream {
                 }
             }
         }
+    }
+
+    /// Notes that a child has answered a poll without a word about the stream. Returns whether that keeps the publisher waiting.
+    pub fn note_omission(&mut self, cx: &Context, slot: MemberSlot) -> bool {
+        let (asked, has_waited) = (self.asked, cx.now().since(self.polled_at) >= cx.params.gossip_interval);
+        let is_awaited = |child: &&mut Child| child.slot == slot && !child.is_left_behind() && child.lacks(asked);
+        let Some(child) = self.children.iter_mut().find(is_awaited).filter(|_| has_waited) else { return false };
+        child.omissions += 1;
+        if child.omissions == OMISSIONS_MAX {
+            (child.omissions, child.progress.arrived, child.progress.done) = (0, asked, asked);
+        }
+        true
     }
 
     fn awaited(&self) -> impl Iterator<Item = &Child> {

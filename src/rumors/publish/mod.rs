@@ -260,6 +260,7 @@ impl Rumors {
             self.flow.streams.open(cx, origin, true, self.flow.own.confirmed());
             self.flow.ask_children(&mut self.origins, cx, members, origin, self.flow.own.released());
             self.flow.review(&self.origins, cx, members, origin);
+            self.flow.keep_waiting(cx);
         }
     }
 
