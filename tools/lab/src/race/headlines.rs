@@ -1,8 +1,8 @@
 //! Makes the table of the README from cells of the measured tables, so that the two cannot differ.
 
-use super::streams::{HIGHEST, MEDIAN, TAIL, title};
-use super::table::{NOT_RUN, markdown};
-use super::{embedded, membership, messages};
+use super::streams::{MEDIAN, TAIL, title};
+use super::table::{NOT_RUN, REFERENCE, markdown};
+use super::{membership, messages, rates};
 
 /// A row of the README: its words, in which `{}` stands for the corner of the table; the block; the title of the row
 /// there; and the group of columns.
@@ -11,17 +11,14 @@ type Choice = (&'static str, &'static str, String, &'static str);
 fn choices() -> Vec<Choice> {
     let agents = |words, title: &str| (words, membership::BLOCK, title.to_owned(), "");
     let stream = |words, figure, loss| (words, messages::BLOCK, title(8, figure), loss);
+    let flood = |words, title: &str| (words, rates::BLOCK, title.to_owned(), "");
     vec![
         agents("one of {} is killed: all others know", membership::KILLED),
         agents("a message reaches a client at each of them", membership::MESSAGE),
         stream("a stream to 8 receivers: median age of a message", MEDIAN, messages::CLEAN.name),
         stream("the same at 1 % loss, with TCP tuned for it: p99.9", TAIL, messages::SHORT_RTO.name),
-        (
-            "as a library, encrypted: messages a second to 8 receivers",
-            embedded::BLOCK,
-            title(8, HIGHEST),
-            embedded::ENCRYPTED.name,
-        ),
+        flood("as a library, encrypted: messages of 64 bytes a second, to 8 receivers", "64 bytes to 8"),
+        flood("the same with 1,000 bytes", "1,000 bytes to 8"),
     ]
 }
 
@@ -41,7 +38,9 @@ fn row(block: &str, words: &str, title: &str, group: &str) -> Option<Vec<String>
     let first = if group.is_empty() { "bruit".to_owned() } else { format!("{group}: bruit") };
     let mut columns = heads.iter().zip(cells).skip_while(|(head, _)| **head != first);
     let (_, ours) = columns.next().filter(|(_, cell)| *cell != NOT_RUN)?;
-    let others = columns.take_while(|(head, _)| !head.ends_with("bruit")).map(|(head, cell)| format!("{head} {cell}"));
+    let others = columns
+        .take_while(|(head, _)| !head.ends_with("bruit") && **head != REFERENCE)
+        .map(|(head, cell)| format!("{head} {cell}"));
     Some(vec![words.replace("{}", heads[0]), ours.to_owned(), others.collect::<Vec<_>>().join("; ")])
 }
 
