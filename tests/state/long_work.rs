@@ -126,8 +126,8 @@ fn a_chain_of_overwritten_values_is_dropped_in_steps() {
         let calls = histories::chain(&mut Entries, count).calls;
         calls.into_iter().max_by_key(|call| call.cost).expect("there are calls")
     });
-    // A short chain does not fill a step.
-    assert!(long.cost <= 2 * short.cost.max(STEP), "{long:?}, and {short:?} with a short chain");
+    // A short chain needs no step. The long one needs ten, each of which touches its entries twice.
+    assert!(short.cost <= STEP && long.cost <= 9 * STEP / 4, "{long:?}, and {short:?} with a short chain");
 }
 
 /// The value of the writers of [`with_latest_values`]. It leaves no room to name others, so only its time replaces them.
