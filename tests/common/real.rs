@@ -63,6 +63,8 @@ pub fn join_all(count: usize, start: impl Fn(usize, &[SocketAddr]) -> Handle) ->
     let seed = [nodes[0].addr()];
     nodes.extend((1..count).map(|nth| start(nth, &seed)));
     until_all_see(&nodes, up);
+    // Before that, a node takes the start of a burst for rumors from before its join.
+    until("all are ready", || nodes.iter().all(Handle::is_ready));
     nodes
 }
 
