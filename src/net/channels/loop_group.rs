@@ -324,7 +324,8 @@ mod tests {
         assert!(preempted.begin_datagram(all));
         let first = loops.remove(0);
         let thread = std::thread::spawn(move || first.run());
-        assert!(node.wait_joined(PATIENCE));
+        // Without its second event loop, it does not get ready.
+        assert!((0..12_000).any(|_| node.wait_joined(PATIENCE / 12_000)));
         let publish_until = |is_done: &dyn Fn() -> bool| {
             let began = Instant::now();
             while !is_done() {

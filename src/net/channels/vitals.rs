@@ -35,6 +35,7 @@ pub(crate) struct Vitals {
     phase: AtomicU8,
     phase_after_round: AtomicU8,
     is_ready: AtomicBool,
+    knows_where_rumors_begin: AtomicBool,
     /// Whether calls about the shared keys need not wait for the node to get ready.
     is_past_getting_ready: AtomicBool,
     single: AtomicBool,
@@ -66,6 +67,7 @@ impl Vitals {
         self.store_phase(node.phase());
         self.phase_after_round.store(node.phase() as u8, Release);
         self.is_ready.store(node.is_ready() && node.knows_where_rumors_begin(), Release);
+        self.knows_where_rumors_begin.store(node.knows_where_rumors_begin(), Release);
         self.single.store(!calls.are_batched(), Relaxed);
         self.fence_deadline.store(node.fence_deadline().as_nanos(), Relaxed);
         self.voters.store(node);
@@ -131,6 +133,10 @@ impl Vitals {
 
     pub(crate) fn is_ready(&self) -> bool {
         self.is_ready.load(Acquire)
+    }
+
+    pub(crate) fn knows_where_rumors_begin(&self) -> bool {
+        self.knows_where_rumors_begin.load(Acquire)
     }
 
     /// Stores whether calls should still wait for the node to get ready. Before its first round they do, since it is about to join.

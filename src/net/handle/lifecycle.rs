@@ -80,7 +80,13 @@ impl Handle {
     #[must_use]
     pub fn is_ready(&self) -> bool {
         let shared = &*self.0.shared;
-        shared.vitals.is_ready() && shared.vitals.phase() == Phase::Joined && !shared.has_stopped()
+        self.are_loops_ready() && shared.vitals.phase() == Phase::Joined && !shared.has_stopped()
+    }
+
+    /// Each event loop learns by itself which rumors of its publishers are older than the node.
+    fn are_loops_ready(&self) -> bool {
+        let hears_all = |other: &Self| other.0.shared.vitals.knows_where_rumors_begin();
+        self.0.shared.vitals.is_ready() && self.0.rumor_loops().iter().all(hears_all)
     }
 
     /// Waits until the node is a member and [ready](Handle::is_ready), or until `timeout`. Returns whether it is a
@@ -99,7 +105,7 @@ impl Handle {
         let is_ready = poll_until(timeout, || match shared.vitals.phase_after_round() {
             // A node that has ended keeps its last phase, which may be `Joined`. So check first whether it has ended.
             _ if shared.has_stopped() => Some(false),
-            Phase::Joined => shared.vitals.is_ready().then_some(true),
+            Phase::Joined => self.are_loops_ready().then_some(true),
             Phase::Leaving | Phase::Left => Some(false),
             Phase::Idle | Phase::Joining => None,
         })
