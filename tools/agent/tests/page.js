@@ -195,7 +195,7 @@ async function picture(page) {
   await page.unrouteAll({ behavior: "wait" });
   await page.locator("#verdict.ok").waitFor();
   const signs = await page.locator("#legend i").evaluateAll(all => all.map(it => getComputedStyle(it, "::before").content));
-  assert.equal(new Set(signs).size, 5, "each state has a sign of its own");
+  assert.equal(new Set(signs).size, 6, "each state has a sign of its own");
 }
 
 // A member dies while its details are open, and is then forgotten.
