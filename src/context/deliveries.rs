@@ -55,7 +55,7 @@ pub(crate) struct Position {
 #[derive(Debug)]
 pub(crate) struct Deliveries {
     ring: Ring<Due>,
-    /// What was lost in front of the first entry.
+    /// The deliveries that were lost in front of the first entry.
     missed: Missed,
     pub position: Option<Position>,
     /// The time at which an entry was last queued while the queue was empty.

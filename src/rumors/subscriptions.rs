@@ -26,7 +26,7 @@ impl Order {
     }
 }
 
-/// Who wants the rumors of a topic.
+/// The readers that want the rumors of a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Interest {
     /// The node's own subscription.

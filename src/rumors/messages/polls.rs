@@ -39,7 +39,7 @@ pub struct RawEnds {
     pub to_loop: u8,
 }
 
-/// What the sender of a poll had sent on the link by then. The report returns it, so the sender need not remember it.
+/// The amount that the sender of a poll had sent on the link. The report returns it, so the sender need not remember it.
 #[derive(FromBytes, IntoBytes, KnownLayout, Immutable, Unaligned, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(C)]
 pub struct RawStamp {

@@ -16,7 +16,7 @@ const PUSHES_IN_AN_INTERVAL: u32 = 64;
 /// The datagrams of a link are padded while the score of their unevenness is above half of this.
 const UNEVENNESS_MAX: u8 = 12;
 
-/// What the first of the active links does next.
+/// The next action of the first active link.
 enum Turn {
     Sends,
     /// It waits for a budget.

@@ -20,7 +20,7 @@ const KEPT_MAX: u32 = 8_192;
 
 const _: () = assert!(KEPT_MAX <= u16::MAX as u32, "an origin counts its held batches");
 
-/// What happens to the oldest batch if another one needs room.
+/// The fate of the oldest batch if another one needs room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
     /// It is evicted.

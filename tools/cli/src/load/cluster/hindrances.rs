@@ -10,7 +10,7 @@ use serde::Serialize;
 /// The text has at most this many links. The JSON document has all.
 const LINKS_MAX: usize = 10;
 
-/// What was too slow during a load test.
+/// The members and links that were too slow during a load test.
 #[derive(Debug, Default, Serialize)]
 pub struct Hindrances {
     /// The members for which the publishers have stopped waiting.
