@@ -594,6 +594,10 @@ bruit_status bruit_unset(const bruit_node *node, const char *key);
 // Writes a shared key: `op` is one of bruit_op, and `rule` one of bruit_rule. Refused if the key has another rule.
 bruit_status bruit_write(const bruit_node *node, const char *key, int op, int rule, const void *data, size_t len);
 
+// Like bruit_write, but a value or an addition to a counter expires after `ttl_ms` milliseconds, unless that is 0. The
+// additions of this node that have a time to live end together, `ttl_ms` after the last one.
+bruit_status bruit_write_with_ttl(const bruit_node *node, const char *key, int op, int rule, const void *data, size_t len, uint32_t ttl_ms);
+
 // Stores the value of a shared key with a zero byte at the end, and its length without that byte. If the length is not
 // below `size`, the value was cut off: call again with a larger buffer. If `len` is null, that returns BRUIT_TOO_SMALL and
 // an empty text. Data may be null. With BRUIT_CONFLICT, the value that was written last is stored. A counter is stored
@@ -608,6 +612,9 @@ bruit_status bruit_watch(const bruit_node *node, const char *prefix);
 // Like bruit_write. `wall_ms` is the wall clock in milliseconds since 1970. Pass it with every rule: with 0, the writes
 // of a node that has started alone can seem older than the cluster's last fold, and are dropped when it joins.
 bruit_status bruit_core_write(bruit_core *core, uint64_t now, uint64_t wall_ms, const char *key, int op, int rule, const void *data, size_t len);
+
+// Like bruit_core_write, with the time to live of bruit_write_with_ttl.
+bruit_status bruit_core_write_with_ttl(bruit_core *core, uint64_t now, uint64_t wall_ms, const char *key, int op, int rule, const void *data, size_t len, uint32_t ttl_ms);
 
 // Like bruit_get.
 bruit_status bruit_core_get(bruit_core *core, const char *key, void *data, size_t size, size_t *len);

@@ -114,6 +114,7 @@ pub(crate) fn refused(refusal: Refusal) -> bruit_status {
         | Refusal::BehindFold
         | Refusal::RumorsWait { .. }
         | Refusal::TooManySubscribers { .. }
+        | Refusal::TooManyWorkers { .. }
         | Refusal::TooManyTopics { .. }
         | Refusal::StateFull { .. }
         | Refusal::OtherRule { .. }

@@ -2,7 +2,6 @@
 
 use std::ffi::{c_char, c_int, c_void};
 use std::fmt::Write;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use engine::net::Merged;
 use engine::{Class, MergeRule, Node, SharedOp, SharedValue, SharedWrite};
@@ -93,12 +92,6 @@ fn write<'a>(
     Ok(SharedWrite { key: key.as_bytes(), op: operation(op, data)?, rule, class: Class::Urgent, wall_ms })
 }
 
-fn write_now(node: &bruit_node, key: &str, op: (c_int, &[u8]), rule: c_int) -> Result<(), bruit_status> {
-    let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let wall_ms = u64::try_from(wall.as_millis()).unwrap_or(u64::MAX);
-    node.handle.write_shared(&write(key, op, rule, wall_ms)?).map_err(not_done)
-}
-
 fn absent(key: &str) -> bruit_status {
     fail(BRUIT_NOT_FOUND, format_args!("the key {key:?} has no value"))
 }
@@ -156,12 +149,32 @@ pub unsafe extern "C" fn bruit_write(
     data: *const c_void,
     len: usize,
 ) -> bruit_status {
+    // SAFETY: the caller passes the arguments of `bruit_write_with_ttl`.
+    unsafe { bruit_write_with_ttl(node, key, op, rule, data, len, 0) }
+}
+
+/// Like bruit_write, but a value or an addition to a counter expires after `ttl_ms` milliseconds, unless that is 0. The
+/// additions of this node that have a time to live end together, `ttl_ms` after the last one.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_write_with_ttl(
+    node: *const bruit_node,
+    key: *const c_char,
+    op: c_int,
+    rule: c_int,
+    data: *const c_void,
+    len: usize,
+    ttl_ms: u32,
+) -> bruit_status {
     status(|| {
         // SAFETY: the caller passes null or a node, a string and a value.
         let (node, key, data) =
             unsafe { (value("the node", node)?, text("the key", key)?, bytes("the value", data, len)?) };
-        write_now(node, key, (op, data), rule)
+        node.handle.write_shared_with(&write(key, (op, data), rule, 0)?, time_to_live(ttl_ms), false).map_err(not_done)
     })
+}
+
+fn time_to_live(ms: u32) -> Option<bruit::Span> {
+    (ms > 0).then(|| bruit::Span::millis(ms.into()))
 }
 
 /// Stores the value of a shared key with a zero byte at the end, and its length without that byte. If the length is not
@@ -230,10 +243,30 @@ pub unsafe extern "C" fn bruit_core_write(
     data: *const c_void,
     len: usize,
 ) -> bruit_status {
+    // SAFETY: the caller passes the arguments of `bruit_core_write_with_ttl`.
+    unsafe { bruit_core_write_with_ttl(core, now, wall_ms, key, op, rule, data, len, 0) }
+}
+
+/// Like bruit_core_write, with the time to live of bruit_write_with_ttl.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn bruit_core_write_with_ttl(
+    core: *mut bruit_core,
+    now: u64,
+    wall_ms: u64,
+    key: *const c_char,
+    op: c_int,
+    rule: c_int,
+    data: *const c_void,
+    len: usize,
+    ttl_ms: u32,
+) -> bruit_status {
     // SAFETY: the caller passes null or a core, a string and a value.
     status(|| unsafe {
         let write = write(text("the key", key)?, (op, bytes("the value", data, len)?), rule, wall_ms)?;
-        with(core, now, |node, now, _| node.write_shared(now, write).map(|_| ()).map_err(refused))
+        with(core, now, |node, now, _| match time_to_live(ttl_ms) {
+            Some(ttl) => node.write_shared_with_ttl(now, &write, ttl).map_err(refused),
+            None => node.write_shared(now, write).map(|_| ()).map_err(refused),
+        })
     })
 }
 

@@ -265,13 +265,16 @@ class Node:
         with self._links.borrow() as link:
             link.request_all("set", requests)
 
-    def add(self, key: str, amount: int = 1) -> None:
-        """Adds to a counter. The amount can be negative."""
+    def add(self, key: str, amount: int = 1, *, ttl: float | None = None) -> None:
+        """Adds to a counter. The amount can be negative.
+
+        All that this node has added to the key with a `ttl` counts until `ttl` after the last such addition.
+        """
         if not isinstance(amount, int):
             raise TypeError(f"amount must be int, not {type(amount).__name__}")
         if not -(2**63) <= amount < 2**63:
             raise ValueError(f"a counter has 64 bits with a sign, so it cannot add {amount}")
-        self._write(key, add=int(amount))
+        self._write(key, add=int(amount), ttl_ms=None if ttl is None else _millis(ttl))
 
     def insert(self, key: str, element: str | bytes) -> None:
         """Inserts an element into a set."""

@@ -7,7 +7,7 @@ use super::{Key, MemberRef};
 #[cfg(feature = "net")]
 use crate::config::Params;
 use crate::seal::KeyId;
-use crate::types::{BootId, Name, NodeId, Span};
+use crate::types::{BootId, Name, NodeId, Refusal, Span};
 
 /// A condition that an operator may have to act on. Changes of the membership are reported as [`Event`](crate::Event)s
 /// instead.
@@ -164,6 +164,18 @@ pub enum Notice {
         event_loop: u32,
         /// The error code of the operating system. `None` on systems other than Linux, where no thread is pinned.
         os_error: Option<i32>,
+    },
+    /// The node has refused additions that a `net::Worker` had accepted, so they do not count. One notice stands for those
+    /// of a second.
+    AdditionsRefused {
+        /// The key of the first one.
+        key: Key,
+        /// The reason for the first one.
+        cause: Refusal,
+        /// The number of refused writes. Each is the sum of one worker's additions to a key.
+        writes: u64,
+        /// The sum of all refused amounts.
+        amount: i64,
     },
     /// The processor lacks instructions that the cipher needs, so encryption is many times slower. The event loop
     /// reports this once, when it starts.
@@ -361,54 +373,55 @@ impl Notice {
     }
 
     names! {
-        match self {
-            Self::NoSeedAnswers { .. } => "no_seed_answers",
-            Self::OtherCluster { .. } => "other_cluster",
-            Self::OtherProtocol { .. } => "other_protocol",
-            Self::UnknownKey { .. } => "unknown_key",
-            Self::Unsealed { .. } => "unsealed",
-            Self::Unreachable { .. } => "unreachable",
-            Self::AddressChanged { .. } => "address_changed",
-            Self::TagsChanged => "tags_changed",
-            Self::SettingTooSmall { .. } => "setting_too_small",
-            Self::Implausible { .. } => "implausible",
-            Self::NarrowPath { .. } => "narrow_path",
-            Self::LeftBehind { .. } => "left_behind",
-            Self::LossyLink { .. } => "lossy_link",
-            Self::ZoneUnreachable { .. } => "zone_unreachable",
-            Self::ZoneReachable { .. } => "zone_reachable",
-            Self::ZoneDetour { .. } => "zone_detour",
-            Self::ZoneDirect { .. } => "zone_direct",
-            Self::Fence { .. } => "fence",
-            Self::Released(_) => "released",
-            Self::NotPinned { .. } => "not_pinned",
-            Self::SlowCipher { .. } => "slow_cipher",
-            Self::KeyAdopted { .. } => "key_adopted",
-            Self::KeyRefused { .. } => "key_refused",
-            Self::KeyMade => "key_made",
-            Self::JoinMissing => "join_missing",
-            Self::SecretMissing => "secret_missing",
-            Self::UnsafeBootId { .. } => "unsafe_boot_id",
-            Self::StateIncomplete { .. } => "state_incomplete",
-            Self::WriteDropped { .. } => "write_dropped",
-            Self::MoreWritesDropped { .. } => "more_writes_dropped",
-            Self::FoldWaits { .. } => "fold_waits",
-            Self::NotAdmitted { .. } => "not_admitted",
-            Self::Replaced { .. } => "replaced",
-            Self::SeedUnresolved { .. } => "seed_unresolved",
-            Self::StoreFailed { .. } => "store_failed",
-            Self::StoreRecovered { .. } => "store_recovered",
-            Self::FileDamaged { .. } => "file_damaged",
-            Self::MemoryDamaged => "memory_damaged",
-            Self::HandoverFailed => "handover_failed",
-            Self::RestoredCopy { .. } => "restored_copy",
-            Self::Stranded(_) => "stranded",
-            Self::StrandingEnded => "stranding_ended",
-            Self::LongRounds { .. } => "long_rounds",
-            Self::MoreRumorsLost => "more_rumors_lost",
-            Self::NoticesLost { .. } => "notices_lost",
+            match self {
+                Self::NoSeedAnswers { .. } => "no_seed_answers",
+                Self::OtherCluster { .. } => "other_cluster",
+                Self::OtherProtocol { .. } => "other_protocol",
+                Self::UnknownKey { .. } => "unknown_key",
+                Self::Unsealed { .. } => "unsealed",
+                Self::Unreachable { .. } => "unreachable",
+                Self::AddressChanged { .. } => "address_changed",
+                Self::TagsChanged => "tags_changed",
+                Self::SettingTooSmall { .. } => "setting_too_small",
+                Self::Implausible { .. } => "implausible",
+                Self::NarrowPath { .. } => "narrow_path",
+                Self::LeftBehind { .. } => "left_behind",
+                Self::LossyLink { .. } => "lossy_link",
+                Self::ZoneUnreachable { .. } => "zone_unreachable",
+                Self::ZoneReachable { .. } => "zone_reachable",
+                Self::ZoneDetour { .. } => "zone_detour",
+                Self::ZoneDirect { .. } => "zone_direct",
+                Self::Fence { .. } => "fence",
+                Self::Released(_) => "released",
+                Self::NotPinned { .. } => "not_pinned",
+                Self::AdditionsRefused { .. } => "additions_refused",
+    Self::SlowCipher { .. } => "slow_cipher",
+                Self::KeyAdopted { .. } => "key_adopted",
+                Self::KeyRefused { .. } => "key_refused",
+                Self::KeyMade => "key_made",
+                Self::JoinMissing => "join_missing",
+                Self::SecretMissing => "secret_missing",
+                Self::UnsafeBootId { .. } => "unsafe_boot_id",
+                Self::StateIncomplete { .. } => "state_incomplete",
+                Self::WriteDropped { .. } => "write_dropped",
+                Self::MoreWritesDropped { .. } => "more_writes_dropped",
+                Self::FoldWaits { .. } => "fold_waits",
+                Self::NotAdmitted { .. } => "not_admitted",
+                Self::Replaced { .. } => "replaced",
+                Self::SeedUnresolved { .. } => "seed_unresolved",
+                Self::StoreFailed { .. } => "store_failed",
+                Self::StoreRecovered { .. } => "store_recovered",
+                Self::FileDamaged { .. } => "file_damaged",
+                Self::MemoryDamaged => "memory_damaged",
+                Self::HandoverFailed => "handover_failed",
+                Self::RestoredCopy { .. } => "restored_copy",
+                Self::Stranded(_) => "stranded",
+                Self::StrandingEnded => "stranding_ended",
+                Self::LongRounds { .. } => "long_rounds",
+                Self::MoreRumorsLost => "more_rumors_lost",
+                Self::NoticesLost { .. } => "notices_lost",
+            }
         }
-    }
 }
 
 /// How much of its cluster a [stranded](crate::Node::stranded) node sees: half of it, or less.

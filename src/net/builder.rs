@@ -13,6 +13,8 @@ use std::thread::JoinHandle;
 use crate::config::{AdmitRule, Applicant, Config, FastSuspicion, Identity, Limits, Params, Profile, Voters};
 use crate::folder;
 use crate::members::table::encode_tags;
+#[cfg(unix)]
+use crate::net::driver::Driver;
 use crate::net::error::{StartError, os};
 use crate::net::event_loop::{Loop, Loops, fresh_boot, spawn};
 use crate::net::handle::Handle;
@@ -20,7 +22,7 @@ use crate::net::options::{Dscp, Options};
 use crate::net::scheduling::Scheduling;
 use crate::net::seeds::{FirstLookup, Lacks, Resolver, first_seeds};
 use crate::net::system::address::{default_bind, source_towards};
-use crate::net::view::viewer::Early;
+use crate::net::view::early::Early;
 use crate::seal::Sealing;
 use crate::text::NameError;
 use crate::types::{ConfigError, Name};
@@ -327,6 +329,33 @@ impl Builder {
     /// # Errors
     /// [`StartError`] says what to change so that the node can start.
     pub fn start(&self) -> Result<Handle, StartError> {
+        let (all, handle, rest) = self.prepare(false)?;
+        let handle = self.spawn(all, handle)?;
+        self.complete(&handle, rest)?;
+        Ok(handle)
+    }
+
+    /// Like [`Builder::start`], but the node runs in the event loop of the program, and on its thread; see [`Driver`].
+    /// Further [loops](Builder::loops) get threads.
+    ///
+    /// # Errors
+    /// As [`Builder::start`]. Also if the builder has a real-time priority or locks the memory, since the thread is the
+    /// program's.
+    #[cfg(unix)]
+    pub fn driver(&self) -> Result<Driver, StartError> {
+        if self.scheduling != Scheduling::default() {
+            let advice = "it runs on a thread of the program; set the priority and lock the memory there";
+            return Err(invalid("starting a driver")(advice));
+        }
+        let (mut all, handle, rest) = self.prepare(true)?;
+        let first = all.remove(0);
+        let driver = Driver::new(first, self.spawn(all, handle)?);
+        self.complete(&driver, rest)?;
+        Ok(driver)
+    }
+
+    /// Makes the event loops of the node. `is_driven` says that the program runs the first one.
+    fn prepare(&self, is_driven: bool) -> Result<(Vec<Loop>, Handle, Rest), StartError> {
         let mut params = self.params.build()?;
         self.scheduling.check()?;
         let attributes = Early::of(params.limits(), &self.attributes).map_err(invalid("setting the attributes"))?;
@@ -359,28 +388,33 @@ impl Builder {
             tags: &tags,
         };
         let (mut all, handle) = match &self.host {
-            Some(host) => {
-                host.event_loop(params, &identity, &seeds, &options).map(|(one, handle)| (vec![one], handle))?
-            }
+            Some(host) => host
+                .event_loop(params, &identity, &seeds, &options, is_driven)
+                .map(|(one, handle)| (vec![one], handle))?,
             None => Loop::divided(self.loops, params, &identity, &seeds, &options)?,
         };
         all.iter_mut().try_for_each(|event_loop| event_loop.set_dscp(self.dscp))?;
         if let Some(dir) = &self.data_dir {
             all[0].set_data_dir(dir)?;
         }
-        let handle = spawn(all, handle, self.scheduling, |thread| {
+        Ok((all, handle, Rest { attributes, lookup, seeds, max, lacks }))
+    }
+
+    fn spawn(&self, all: Vec<Loop>, handle: Handle) -> Result<Handle, StartError> {
+        spawn(all, handle, self.scheduling, |thread| {
             if let Some(host) = &self.host {
                 host.adopt(thread);
             }
-        })?;
+        })
+    }
+
+    /// Starts the threads for views and for the names of seeds, once the node runs.
+    fn complete(&self, handle: &Handle, rest: Rest) -> Result<(), StartError> {
         handle.0.leaves.store(self.leaves, Relaxed);
         if self.views_from_start || !self.attributes.is_empty() {
-            handle.0.viewer.start_with(attributes).map_err(os("starting the thread that builds views"))?;
+            handle.0.viewer.start_with(rest.attributes).map_err(os("starting the thread that builds views"))?;
         }
-        if let Some(lookup) = lookup {
-            lookup.follow(&handle, &seeds, max, lacks)?;
-        }
-        Ok(handle)
+        rest.lookup.map_or(Ok(()), |lookup| lookup.follow(handle, &rest.seeds, rest.max, rest.lacks))
     }
 
     /// Adds the key of the network in memory, or else the default key.
@@ -422,6 +456,16 @@ impl Builder {
             None => ((Ipv6Addr::LOCALHOST, bind.port()).into(), Lacks::SeedAndAddress),
         })
     }
+}
+
+/// The parts of a start that need a running node.
+struct Rest {
+    attributes: Early,
+    lookup: Option<FirstLookup>,
+    seeds: Vec<SocketAddr>,
+    /// The most seeds that the node takes.
+    max: usize,
+    lacks: Lacks,
 }
 
 /// Returns a [`StartError`] for a value that the node refuses. `doing` names the step that failed.
@@ -519,6 +563,7 @@ pub(crate) trait Host: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
         identity: &Identity<'_>,
         seeds: &[SocketAddr],
         options: &Options,
+        is_driven: bool,
     ) -> Result<(Loop, Handle), StartError>;
 
     /// Takes the thread that runs the event loop, to wait for it at the end.

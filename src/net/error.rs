@@ -93,7 +93,7 @@ pub enum CommandError {
     /// The node refused the command.
     Refused(Refusal),
     /// The queue to the event loop is full, and the loop has run no round for a second. Only
-    /// [`Handle::try_publish`](crate::net::Handle::try_publish) does not wait for room.
+    /// [`Handle::try_publish`](crate::net::Handle::try_publish) and the calls of a [`Worker`](crate::net::Worker) do not wait for room.
     QueueFull,
     /// [`Handle::reread`](crate::net::Handle::reread) is already delivering the rumors of 64 origins again.
     TooManyRereads,

@@ -5,6 +5,8 @@ pub use crate::net::default_key::DefaultKey;
 pub use crate::net::error::{SetAddrError, SetVotersError};
 pub use crate::net::event_loop::fresh_boot;
 pub use crate::net::handle::{KeyOp, KeyWrite, PendingWrite, Tap, Waiter};
+#[cfg(feature = "sim-hooks")]
+pub use crate::net::lock::locks_taken;
 pub use crate::net::system::address::{default_bind, reaches, source_towards};
 pub use crate::net::values::{Ranges, Setup, Suspicion, Zone};
 pub use crate::net::view::DEPARTURE_KEY;

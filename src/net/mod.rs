@@ -21,13 +21,14 @@
 //! and receive one datagram with each call. Fences need a clock that goes on while the machine is suspended; not every
 //! BSD has one.
 //!
-//! An application that has its own event loop can drive the [`Node`](crate::Node) itself; `examples/own_loop.rs` shows
-//! how.
+//! A program that has its own event loop runs the node there, with a `Driver`; `examples/own_loop.rs` shows how. The threads that
+//! serve requests each take a [`Worker`], whose calls never wait.
 
 // Each part uses only those in the lines below it:
 //
 //   internals    lists the private parts that the tools need
 //   builder      starts a node with defaults;  metrics: what Prometheus reads
+//   driver       runs an event loop inside that of the program
 //   event_loop   drives the nodes
 //   default_key  reads or makes the key of the user;  key_file: reads a file with keys
 //   seeds        resolves the names of seeds
@@ -36,17 +37,23 @@
 //   channels     queues and memory that threads share
 //   wakeups      how threads sleep and wake each other;  values: the types that a handle returns
 //   lock_free    seqlock and ring;  system: system calls and clocks;  error;  options
+//   driven       runs the drivers of a thread that waits;  lock
 mod builder;
 mod channels;
 mod data_dir;
 #[cfg(feature = "seal")]
 mod default_key;
+#[cfg_attr(not(unix), expect(dead_code, reason = "only Unix has drivers"))]
+mod driven;
+#[cfg(unix)]
+mod driver;
 mod error;
 mod event_loop;
 mod handle;
 pub(crate) mod internals;
 #[cfg(feature = "seal")]
 mod key_file;
+mod lock;
 mod lock_free;
 #[cfg(feature = "metrics")]
 pub(crate) mod metrics;
@@ -66,11 +73,13 @@ pub use builder::Builder;
 pub use channels::storage::Storage;
 #[cfg(feature = "seal")]
 pub use default_key::DefaultKeyError;
+#[cfg(unix)]
+pub use driver::Driver;
 pub use error::{CommandError, SetSealingError, SetTagsError, StartError};
 pub use event_loop::{Loop, Loops, start, start_with, start_with_data_dir};
 pub use handle::{
     Answers, Asked, Closer, ClusterKeys, ClusterKeysError, Handle, Incoming, KeyReport, KeyringChange, Links,
-    MemberKeys, Questions, RumorReader, Shutdown, Subscriber, Subscription,
+    MemberKeys, Questions, RumorReader, Shutdown, Subscriber, Subscription, Worker,
 };
 #[cfg(feature = "metrics")]
 pub use metrics::Metrics;

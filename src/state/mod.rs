@@ -49,6 +49,8 @@ pub(crate) use keys::reserved::is_control;
 pub(crate) use keys::watch::TappedKeys;
 pub use keys::write::Write;
 #[cfg(feature = "net")]
+pub(crate) use keys::write::check_key;
+#[cfg(feature = "net")]
 pub(crate) use keys::write::{COMMIT_KEY, MARKER_KEY};
 #[cfg(feature = "net")]
 pub(crate) use keys::write_all::{AttributeChange, WriteAll, check_attribute};

@@ -79,12 +79,13 @@ impl Host for HostRef {
         identity: &Identity<'_>,
         seeds: &[SocketAddr],
         options: &Options,
+        is_driven: bool,
     ) -> Result<(Loop, Handle), StartError> {
         options.check()?;
         self.switch.finish_ending(self.index);
         let seeds_max = params.limits().seeds;
         let socket = Box::new(Socket { host: self.clone(), boot: identity.boot });
-        let (mut event_loop, handle) = Loop::in_memory(socket, params, identity, options)?;
+        let (mut event_loop, handle) = Loop::in_memory(socket, params, identity, options, is_driven)?;
         let node: Arc<Shared> = Arc::clone(&handle.0.shared);
         let inbox = Inbox::new(options.recv_buffer);
         // Choose the seeds and add the node under one lock. Of two nodes that start together, one then knows the other.
@@ -93,8 +94,13 @@ impl Host for HostRef {
         self.check_free(&state, identity)?;
         event_loop.set_seeds(self.seeds(&state, identity.cluster, seeds, seeds_max)?);
         let host = &mut state.hosts[self.index];
-        host.instance =
-            Some(Instance { node, cluster: identity.cluster.to_owned(), inbox, activity: Activity::Running });
+        host.instance = Some(Instance {
+            node,
+            cluster: identity.cluster.to_owned(),
+            inbox,
+            activity: Activity::Running,
+            is_driven,
+        });
         host.is_on = true;
         Ok((event_loop, handle))
     }
@@ -138,7 +144,7 @@ impl MemorySocket for Socket {
     fn wait_while_paused(&self) {
         let switch = &self.host.switch;
         let mut state = switch.lock();
-        while let Some(instance) = state.instance(self.host.index, self.boot) {
+        while let Some(instance) = state.instance(self.host.index, self.boot).filter(|it| !it.is_driven) {
             match instance.activity {
                 Activity::Running => return,
                 Activity::Pausing => {
@@ -148,6 +154,10 @@ impl MemorySocket for Socket {
                 Activity::Paused => state = switch.wait(state),
             }
         }
+    }
+
+    fn is_paused(&self) -> bool {
+        self.with(|instance| Some(instance.activity != Activity::Running)).unwrap_or(false)
     }
 
     fn has_crashed(&self) -> bool {

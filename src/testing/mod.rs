@@ -25,7 +25,7 @@
 //! # }
 //! ```
 //!
-//! On tokio, pass the builder to `bruit_tokio::start`. `docs/guide.md` has an overview.
+//! [`Builder::driver`] works here too, and opens two descriptors. On tokio, pass the builder to `bruit_tokio::start`. `docs/guide.md` has an overview.
 
 mod host;
 mod switch;
@@ -220,7 +220,8 @@ impl Network {
     }
 
     /// Halts the event loop of a node, as SIGSTOP does, and returns when it stands still. Its clock goes on, and
-    /// datagrams wait in its receive buffer. Calls of its handles that need the event loop time out.
+    /// datagrams wait in its receive buffer. Calls of its handles that need the event loop time out. The next steps of a
+    /// [`Driver`](crate::net::Driver) do nothing.
     ///
     /// # Panics
     /// If the node is not running.
@@ -228,7 +229,7 @@ impl Network {
     pub fn pause(&self, name: &str) {
         let host = self.set_activity(name, Activity::Pausing);
         let mut state = self.switch.lock();
-        while state.hosts[host].instance.as_ref().is_some_and(|instance| instance.activity == Activity::Pausing) {
+        while state.hosts[host].instance.as_ref().is_some_and(|it| it.activity == Activity::Pausing && !it.is_driven) {
             state = self.switch.wait(state);
         }
     }

@@ -40,6 +40,8 @@ pub(super) struct Instance {
     pub cluster: String,
     pub inbox: Inbox,
     pub activity: Activity,
+    /// Whether the node is a driver. It runs on a thread of the test, which a pause must not block.
+    pub is_driven: bool,
 }
 
 impl Instance {

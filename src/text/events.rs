@@ -86,6 +86,7 @@ impl Notice {
             | Self::ZoneDetour { .. }
             | Self::ZoneDirect { .. }
             | Self::NotPinned { .. }
+            | Self::AdditionsRefused { .. }
             | Self::SlowCipher { .. }
             | Self::LongRounds { .. }
             | Self::MoreRumorsLost
@@ -425,7 +426,10 @@ impl fmt::Display for Notice {
                  named; fetch anew what they announce",
             ),
             Self::NoticesLost { count } => write!(f, "{count} notices were lost; read them sooner"),
-            Self::SlowCipher { lacks } => {
+            Self::AdditionsRefused { key, cause, writes, amount } => {
+ write!(f, "additions of {amount} in all do not count (refused writes: {writes}); the first was to {key}: {cause}")
+}
+Self::SlowCipher { lacks } => {
                 write!(
                     f,
                     "the processor has no {lacks} instructions, so encryption is many times slower; give a virtual \

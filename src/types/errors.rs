@@ -69,6 +69,7 @@ closed_enum! {
 /// An operation that the node refuses. It has had no effect, unless the variant says otherwise. The message says what
 /// the caller can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub enum Refusal {
     /// The node has left or is leaving; start a new one to come back.
     NotRunning,
@@ -115,6 +116,11 @@ pub enum Refusal {
     },
     /// The node has as many subscribers as it can have.
     TooManySubscribers {
+        /// The limit.
+        max: u32,
+    },
+    /// The node has as many workers as it can have.
+    TooManyWorkers {
         /// The limit.
         max: u32,
     },
@@ -224,7 +230,8 @@ impl fmt::Display for Refusal {
                  or the links to them are slower than this publisher; publish more slowly, or try again",
                 class.name()
             ),
-            Self::TooManySubscribers { max } => {
+            Self::TooManyWorkers { max } => write!(f, "the node has {max} workers, which is the most; make one for each thread, and keep it"),
+Self::TooManySubscribers { max } => {
                 write!(f, "the node has {max} subscribers, which is the most; drop one, or let one take several topics")
             }
             Self::KeyLength { got, max } => write!(f, "the key has {got} bytes; it can have 1 to {max}"),

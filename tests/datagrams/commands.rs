@@ -30,10 +30,8 @@ fn each_call_returns_what_belongs_to_it() {
     node.end_survey(NOW);
 
     let used = |node: &bruit::Node, limit| node.usage().iter().find(|(name, ..)| *name == limit).expect("a limit").1;
-    assert_eq!((node.watch_key(NOW, b"own"), node.watch_prefix(NOW, b"own")), (Ok(()), Ok(())));
-    assert_eq!(node.watch_key(NOW, b""), Err(Refusal::KeyLength { got: 0, max: bruit::KEY_MAX }));
-    assert_eq!(used(&node, "watches"), 2);
-    node.unwatch_key(NOW, b"own");
+    assert_eq!(node.watch_prefix(NOW, b"own"), Ok(()));
+    assert_eq!(used(&node, "watches"), 1);
     node.unwatch_prefix(NOW, b"own");
     assert_eq!((used(&node, "watches"), node.subscribe(NOW, Some(Topic::new("t")), Order::Arrival)), (0, Ok(())));
     node.unsubscribe(NOW, Some(Topic::new("t")));

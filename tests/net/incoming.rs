@@ -192,26 +192,6 @@ fn pings_do_not_make_the_descriptor_readable() {
 }
 
 #[test]
-fn a_watched_key_is_reported_alone() {
-    let speaker = start("speaker", &[], Options::default());
-    let listener = start("listener", &[speaker.addr()], Options::default());
-    listener.watch_key(b"load").expect("room");
-    for key in [&b"load/1"[..], b"loa", b"load"] {
-        write(&speaker, key);
-    }
-    let change = listener.incoming_within(PATIENCE).find_map(|incoming| match incoming {
-        Incoming::Change(Change::Changed(changed)) => Some(changed.key.to_string()),
-        _ => None,
-    });
-    assert_eq!(change.as_deref(), Some("load"));
-    listener.unwatch_key(b"load").expect("asked");
-    listener.watch_prefix(b"loa").expect("room");
-    write(&speaker, b"load/2");
-    let change = listener.next_change(PATIENCE);
-    assert!(matches!(change, Some(Change::Changed(changed)) if changed.key.as_bytes() == b"load/2"), "{change:?}");
-}
-
-#[test]
 fn a_waiter_wakes_and_takes_nothing() {
     let [speaker, listener] = two(Options::default());
     let waiter = listener.waiter();

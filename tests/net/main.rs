@@ -8,6 +8,8 @@ mod bursts;
 mod common;
 mod data_dir;
 mod default_key;
+#[cfg(unix)]
+mod driver;
 mod dscp;
 mod ending;
 mod fences;
@@ -33,6 +35,7 @@ mod testing;
 mod turns;
 mod views;
 mod waits;
+mod workers;
 mod zones;
 
 /// Returns a loopback address without a port. Each `test` passes a number of its own. So no other test can take a port

@@ -9,6 +9,7 @@ mod churn;
 mod clocks;
 mod continued;
 mod durable;
+mod expiring_counters;
 mod fold_churn;
 mod fold_restarts;
 mod folds;

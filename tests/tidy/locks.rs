@@ -24,7 +24,7 @@ const PERMITTED: [(&str, &str, &str); 17] = [
     ("mailbox.rs", "Mutex", "a loop locks only when it drops the node, and readers after that"),
     ("member_snapshot.rs", "seqlock::read", "rumor loops call `try_read`"),
     ("on_demand.rs", "seqlock::read", "only handles read"),
-    ("publications.rs", "Mutex", "only handles lock"),
+    ("publications.rs", "Mutex", "a loop only tries the lock"),
     ("publications.rs", "crossbeam", "it only pads"),
     ("queue.rs", "Mutex", "only the thread whose turn it is locks"),
     ("reader.rs", "Mutex", "only readers lock"),
@@ -61,4 +61,15 @@ fn an_event_loop_is_not_the_first_to_lock_a_mutex() {
         let made = code.matches("Mutex::new(").count() + code.matches("Mutex::default(").count();
         assert_eq!(made, plain, "{file}: make each mutex with `ready_mutex`");
     }
+}
+
+/// The test of the request path counts the locks that go through `Lock`.
+#[test]
+fn each_lock_of_net_is_counted() {
+    let net = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/net");
+    let has_own_way = |text: &str| text.split("\nmod tests {").next().is_some_and(|code| code.contains("PoisonError"));
+    let files = super::rust_files().into_iter().filter(|(path, text)| path.starts_with(&net) && has_own_way(text));
+    let mut names: Vec<_> = files.filter_map(|(path, _)| Some(path.file_name()?.to_str()?.to_owned())).collect();
+    names.sort_unstable();
+    assert_eq!(names, ["lock.rs", "resolver.rs"], "call `locked`; the resolver also waits for a condition variable");
 }

@@ -13,6 +13,8 @@ mod in_memory;
 mod memory;
 mod net;
 mod node;
+#[cfg(target_os = "linux")]
+mod request_path;
 mod seal;
 mod sim;
 

@@ -127,6 +127,15 @@ impl Node {
         self.call_in_order(move |node| node.add(key, amount)).await
     }
 
+    /// Like [`Node::add`], but the amount expires.
+    ///
+    /// # Errors
+    /// As [`Handle::add_with_ttl`].
+    pub async fn add_with_ttl(&self, key: impl AsRef<[u8]>, amount: i64, ttl: Duration) -> Result<(), CommandError> {
+        let key = key.as_ref().to_vec();
+        self.call_in_order(move |node| node.add_with_ttl(key, amount, ttl)).await
+    }
+
     /// Inserts an element into a shared set, which begins empty.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bruit::net::{self, Closer, CommandError, Delivery, Subscription};
+use bruit::net::{self, Closer, CommandError, Delivery, Subscription, Worker};
 use futures_core::Stream;
 use tokio::sync::oneshot;
 
@@ -14,6 +14,14 @@ use crate::turns::in_turn;
 use crate::{Node, Signal};
 
 impl Node {
+    /// Returns a [`Worker`], whose calls never wait. Make one for each thread of the runtime.
+    ///
+    /// # Errors
+    /// As [`Handle::worker`](bruit::net::Handle::worker).
+    pub async fn worker(&self) -> Result<Worker, CommandError> {
+        self.call_in_order(bruit::net::Handle::worker).await
+    }
+
     /// Returns a new [`Subscriber`], which gets its own copy of the rumors that arrive after this call.
     ///
     /// ```no_run

@@ -124,7 +124,7 @@ fn deserialized_events_refer_to_no_node() {
         assert!(matches!(copy, Event::Rumor(copy) if node.rumor(&copy).is_none() && copy.id == rumor.id));
     }
 
-    node.watch_key(now, b"k").expect("room");
+    node.watch_prefix(now, b"k").expect("room");
     let write = Write { key: b"k", value: Some(b"v"), class: Class::Urgent, durable: false, ttl: None };
     node.write(now, write).expect("a member may write");
     let change = std::iter::from_fn(|| node.poll_event()).find(|event| matches!(event, Event::Changed(_)));

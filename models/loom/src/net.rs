@@ -2,6 +2,9 @@
 
 pub(crate) use crate::stand_ins::handle::{Handle, Incoming};
 
+#[path = "../../../src/net/lock.rs"]
+pub(crate) mod lock;
+
 /// The part of `tokio::net` that watches the pipe.
 pub(crate) mod unix {
     pub(crate) mod pipe {

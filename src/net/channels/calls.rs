@@ -9,11 +9,13 @@
 use core::fmt;
 use core::sync::atomic::AtomicU64;
 use core::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::deliveries::{Deliveries, Reread};
 use super::shared::Shared;
+use super::workers::Workers;
 use crate::net::error::CommandError;
+use crate::net::lock::Lock;
 use crate::net::lock_free::queue::{Outlet, Queue, ready_mutex, to_loop};
 use crate::net::wakeups::mailbox::Mailbox;
 use crate::node::{Input, Node};
@@ -27,6 +29,7 @@ pub(crate) struct Turn<'a> {
     pub shared: &'a Shared,
     pub rereading: &'a mut Reread,
     pub deliveries: &'a mut Deliveries,
+    pub workers: &'a mut Workers,
 }
 
 impl Turn<'_> {
@@ -78,7 +81,7 @@ impl<J> Call<J> {
 impl Call {
     /// Takes a step, and returns whether it was the last. The caller learns of that only by [`Call::answer`].
     pub(crate) fn run(&self, turn: &mut Turn<'_>) -> bool {
-        locked(&self.job).run(turn)
+        self.job.locked().run(turn)
     }
 
     /// Lets the caller take the result.
@@ -93,19 +96,21 @@ impl fmt::Debug for Call {
     }
 }
 
-fn locked<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Calls of one kind that have returned. Their memory serves the next ones.
 pub(crate) struct Spares<J>(Mutex<Vec<Arc<Call<J>>>>);
 
 impl<J> Spares<J> {
     /// Lets `take` read the result of a call that has been answered, and keeps the call as a spare.
     pub(crate) fn take_back<R>(&self, call: Arc<Call<J>>, take: impl FnOnce(&J) -> R) -> R {
-        let result = take(&locked(&call.job));
-        locked(&self.0).push(call);
+        let result = take(&call.job.locked());
+        self.0.locked().push(call);
         result
+    }
+}
+
+impl<J> fmt::Debug for Spares<J> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Spares").finish_non_exhaustive()
     }
 }
 
@@ -177,7 +182,7 @@ impl Caller {
         let job = ready_mutex(Job { work: Some(work), result: None });
         let call = Arc::new(Call { answered: Mailbox::new(1), job });
         let result = self.send_and_wait(&(Arc::clone(&call) as _)).map(|()| {
-            let mut job = locked(&call.job);
+            let mut job = call.job.locked();
             // Drop the captures at once, since they may be encryption keys.
             job.work = None;
             job.result.take().expect("a call runs before it is answered")
@@ -206,13 +211,13 @@ impl Caller {
         spares: &Spares<J>,
         fill: impl FnOnce(&mut J),
     ) -> Arc<Call<J>> {
-        let spare = locked(&spares.0).pop();
+        let spare = spares.0.locked().pop();
         let call = spare.unwrap_or_else(|| {
             let call = Arc::new(Call { answered: Mailbox::new(1), job: ready_mutex(J::default()) });
             self.lent.free_when_returned(Arc::clone(&call) as _);
             call
         });
-        fill(&mut locked(&call.job));
+        fill(&mut call.job.locked());
         call
     }
 
@@ -281,7 +286,7 @@ impl<T: ?Sized> Clone for Lent<T> {
 impl<T: ?Sized> Lent<T> {
     /// Frees this value and earlier ones, except those that the event loop still has.
     fn free_when_returned(&self, value: Arc<T>) {
-        let mut lent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lent = self.0.locked();
         lent.push(value);
         lent.retain(|value| Arc::strong_count(value) > 1);
     }

@@ -3,10 +3,11 @@
 use core::sync::atomic::Ordering::{Acquire, Relaxed, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64};
 use core::time::Duration;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
 
 use crate::events::Event;
+use crate::net::lock::Lock;
 use crate::node::{Handover, Node};
 use crate::types::Span;
 
@@ -78,7 +79,7 @@ impl Departure {
     }
 
     fn callers(&self) -> MutexGuard<'_, Callers> {
-        self.callers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.callers.locked()
     }
 
     /// Tells the node to hand its keys over within this time. The caller then has to wake the event loop, and in the end

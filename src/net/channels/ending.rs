@@ -9,13 +9,14 @@
 
 use core::net::SocketAddr;
 use core::time::Duration;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::Instant;
 
 use super::shared::Shared;
 use super::storage::LAST_SNAPSHOT_WITHIN;
 use crate::net::error::StartError;
+use crate::net::lock::Lock;
 use crate::types::Phase;
 
 /// The longest time for which the start of a node waits until another node has freed its port. An event loop takes
@@ -69,7 +70,7 @@ pub(crate) fn leave(shared: &Arc<Shared>) {
 
 /// Adds a node to those that are about to free their ports.
 fn remember(shared: &Arc<Shared>) {
-    let mut ending = ENDING.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut ending = ENDING.locked();
     ending.retain(|other| {
         let same = core::ptr::eq(other.node.as_ptr(), Arc::as_ptr(shared));
         !same && other.may_hold_its_port()
@@ -79,8 +80,7 @@ fn remember(shared: &Arc<Shared>) {
 
 /// Waits until the nodes that were told to end have freed their data folders.
 pub(crate) fn wait_for_last_snapshots() {
-    let ending: Vec<_> =
-        ENDING.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(|one| one.node.upgrade()).collect();
+    let ending: Vec<_> = ENDING.locked().iter().filter_map(|one| one.node.upgrade()).collect();
     ending.iter().for_each(|node| wait_for_last_snapshot(node));
 }
 
@@ -104,7 +104,7 @@ pub(crate) fn bind_after(
             return bound;
         }
         let (blocked, running) = {
-            let mut ending = ENDING.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut ending = ENDING.locked();
             ending.retain(Ending::may_hold_its_port);
             let mut blocking = ending.iter().filter(|node| node.blocks(bind)).peekable();
             // The lock is released before the wait, so that other nodes can be told to end during it.

@@ -2,9 +2,9 @@
 //!
 //! | direction | queues | shared memory |
 //! |---|---|---|
-//! | handle to event loop | `calls`, `publications`, `questions` | `departure` |
+//! | handle to event loop | `calls`, `publications`, `questions`, `workers` | `departure` |
 //! | event loop to handle | `deliveries`, `events`, `questions` | `member_snapshot`, `vitals`, `reports`, `storage` |
-//! | event loop to the thread that builds views | `view_feed` | |
+//! | event loop to the thread that builds views | `view_feed` | `view_gate` |
 //! | between the event loops of a node | `loop_group` | `loop_group` |
 //!
 //! `shared` holds the shared memory of one node together, and `ending` tracks the nodes of the process that are stopping.
@@ -22,4 +22,6 @@ pub(crate) mod reports;
 pub(crate) mod shared;
 pub(crate) mod storage;
 pub(crate) mod view_feed;
+pub(crate) mod view_gate;
 pub(crate) mod vitals;
+pub(crate) mod workers;

@@ -11,13 +11,15 @@
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crossbeam_utils::CachePadded;
 use rtrb::{Consumer, Producer, RingBuffer};
 
 use crate::config::Limits;
 use crate::net::error::CommandError;
+use crate::net::lock::Lock;
+use crate::net::lock_free::queue::ready_mutex;
 use crate::net::wakeups::doorbell::{Doorbell, sleep_until};
 use crate::net::wakeups::loop_waker::WakeFlag;
 use crate::rumors::Publication;
@@ -84,7 +86,7 @@ struct Writing {
     draft: Box<[u8]>,
 }
 
-/// The handles' side of the queue. They take turns with a lock that the event loop never touches.
+/// The handles' side of the queue. They take turns with a lock, which the event loop only tries, and only for the rumors of workers.
 #[derive(Debug)]
 pub(crate) struct Publisher {
     common: Arc<Common>,
@@ -121,7 +123,7 @@ pub(crate) fn publications(slots: usize, limits: &Limits) -> (Publisher, Publica
     let (common, reserve) = (Arc::<Common>::default(), reserve(slots, limits));
     let (producer, ring) = RingBuffer::new(slots * slot_len(limits) + reserve);
     let writing = Writing { ring: producer, heading: FIRST_HEADING, draft: vec![0; slot_len(limits)].into() };
-    let writing = CachePadded::new(Mutex::new(writing));
+    let writing = CachePadded::new(ready_mutex(writing));
     let publisher = Publisher { common: Arc::clone(&common), writing, reserve, len_max: payload_max(limits) };
     let (staged, batch_max) = (vec![0; STAGED + slot_len(limits)].into(), batch_max(limits));
     let publications = Publications {
@@ -158,38 +160,28 @@ impl Publisher {
 
     /// Like [`Publisher::put`], but returns `None` at once if there is no room.
     #[inline]
-    pub(crate) fn try_put(
-        &self,
-        &Publication { topic, class, payload }: &Publication<'_>,
-    ) -> Option<Result<u64, CommandError>> {
-        let (common, is_urgent) = (&*self.common, class == Class::Urgent);
-        if let Err(too_long) = self.check(payload) {
-            return Some(Err(too_long));
+    pub(crate) fn try_put(&self, publication: &Publication<'_>) -> Option<Result<u64, CommandError>> {
+        match self.check(publication.payload).and_then(|()| self.admit(publication.class)) {
+            Ok(()) => Locked { writing: self.writing.locked(), publisher: self }.put(publication).map(Ok),
+            Err(CommandError::QueueFull) => None,
+            Err(error) => Some(Err(error)),
         }
+    }
+
+    /// Lets one rumor pass the gate of its class.
+    #[inline]
+    pub(crate) fn admit(&self, class: Class) -> Result<(), CommandError> {
+        let common = &*self.common;
         if common.has_ended.load(Relaxed) {
-            return Some(Err(CommandError::Stopped));
+            return Err(CommandError::Stopped);
         }
         let take_pass = || common.passes.try_update(Relaxed, Relaxed, |passes| passes.checked_sub(1)).is_ok();
-        if common.gates[class as usize].load(Relaxed) && !take_pass() {
-            return None;
-        }
-        let mut writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let Writing { ring, heading, draft } = &mut *writing;
-        let mut len = 0;
-        if class != heading.class {
-            draft[..RUMOR_HEAD].copy_from_slice(&[class as u8, NEW_CLASS]);
-            len = RUMOR_HEAD;
-        }
-        len += write_rumor(&mut draft[len..], Some(topic).filter(|topic| *topic != heading.topic), payload);
-        let needed = len + if is_urgent { 0 } else { self.reserve };
-        if ring.cached_slots() < needed && ring.slots() < needed {
-            return None;
-        }
-        let sequence = common.queued.last.load(Relaxed) + 1;
-        common.queued.last.store(sequence, Release);
-        ring.push_entire_slice(&draft[..len]).ok()?;
-        *heading = Heading { topic, class };
-        Some(Ok(sequence))
+        if common.gates[class as usize].load(Relaxed) && !take_pass() { Err(CommandError::QueueFull) } else { Ok(()) }
+    }
+
+    /// Returns the end of the ring, unless a handle has it now.
+    pub(crate) fn try_lock(&self) -> Option<Locked<'_>> {
+        Some(Locked { writing: self.writing.try_lock().ok()?, publisher: self })
     }
 
     /// Whether the node has accepted the publication with this sequence number.
@@ -202,6 +194,36 @@ impl Publisher {
     #[inline]
     pub(crate) fn claim_wake_up(&self) -> bool {
         self.common.queued.woken.set()
+    }
+}
+
+/// The end of the ring, while one thread writes to it.
+pub(crate) struct Locked<'a> {
+    writing: MutexGuard<'a, Writing>,
+    publisher: &'a Publisher,
+}
+
+impl Locked<'_> {
+    /// Queues a publication that has passed its gate. Returns its sequence number, or `None` if there is no room.
+    #[inline]
+    pub(crate) fn put(&mut self, &Publication { topic, class, payload }: &Publication<'_>) -> Option<u64> {
+        let Writing { ring, heading, draft } = &mut *self.writing;
+        let mut len = 0;
+        if class != heading.class {
+            draft[..RUMOR_HEAD].copy_from_slice(&[class as u8, NEW_CLASS]);
+            len = RUMOR_HEAD;
+        }
+        len += write_rumor(&mut draft[len..], Some(topic).filter(|topic| *topic != heading.topic), payload);
+        let needed = len + if class == Class::Urgent { 0 } else { self.publisher.reserve };
+        if ring.cached_slots() < needed && ring.slots() < needed {
+            return None;
+        }
+        let last = &self.publisher.common.queued.last;
+        let sequence = last.load(Relaxed) + 1;
+        last.store(sequence, Release);
+        ring.push_entire_slice(&draft[..len]).ok()?;
+        *heading = Heading { topic, class };
+        Some(sequence)
     }
 }
 

@@ -12,8 +12,10 @@ use super::events::TapQueues;
 use super::member_snapshot::Snapshot;
 use super::reports::Reports;
 use super::storage::StorageStatus;
+use super::view_gate::ViewGate;
 use super::vitals::{Advertised, KeptWrites, Vitals};
 use crate::config::Limits;
+use crate::net::driven;
 use crate::net::error::CommandError;
 use crate::net::lock_free::queue::{Queue, Rejected};
 use crate::net::system::address::is_own;
@@ -30,6 +32,15 @@ use crate::types::{BootId, Instant, Name, NodeId, Span};
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// The time between two checks whether the node has ended, while a call waits for its answer.
 const END_CHECKED_EVERY: Duration = Duration::from_millis(5);
+
+impl From<Rejected> for CommandError {
+    fn from(rejected: Rejected) -> Self {
+        match rejected {
+            Rejected::Full => Self::QueueFull,
+            Rejected::Closed => Self::Stopped,
+        }
+    }
+}
 
 /// The properties of a node that the event loop never changes.
 #[derive(Debug)]
@@ -78,6 +89,7 @@ pub(crate) struct Shared {
     pub signal: Arc<Signal>,
     pub departure: Departure,
     pub kept_writes: KeptWrites,
+    pub view_gate: Arc<ViewGate>,
     /// The state of the data folder, if the node has one.
     pub folder: OnceLock<Arc<StorageStatus>>,
     /// The queues to a second reader, once there has been one.
@@ -112,6 +124,7 @@ impl Shared {
             signal: Arc::default(),
             departure: Departure::default(),
             kept_writes: KeptWrites::default(),
+            view_gate: Arc::default(),
             folder: OnceLock::new(),
             tap: OnceLock::new(),
             surveyed_at: Mutex::new(None),
@@ -164,6 +177,11 @@ impl Shared {
         }
     }
 
+    /// Waits until views have answered a request. Gives up if the event loop hangs.
+    pub(crate) fn wait_for_view(&self, request: u64) {
+        self.while_running(|timeout| self.view_gate.wait(request, timeout).then_some(()));
+    }
+
     /// Puts a request into a queue to the event loop, and wakes the loop. Waits for room unless the loop hangs.
     pub(crate) fn send<T: Clone>(&self, queue: &Queue<T>, request: &T) -> Result<(), CommandError> {
         let push = || match queue.push(|_| request.clone()) {
@@ -177,6 +195,12 @@ impl Shared {
 
     /// Waits for the event loop's answer. A request that was queued as the node ended never gets one.
     pub(crate) fn receive<T>(&self, answers: &Mailbox<T>) -> Result<T, CommandError> {
+        // On the thread of a driver, the caller runs the event loop itself.
+        if driven::run_due(false) == Some(true)
+            && let Ok(answer) = answers.try_take()
+        {
+            return Ok(answer);
+        }
         // A yield lets the event loop answer at once if it waits for the same core. On a busy core it costs a time slice.
         if let Ok(answer) = spin_for_answer(|| answers.try_take()) {
             return Ok(answer);
@@ -222,6 +246,11 @@ impl Shared {
     /// Waits until the node has ended, but not longer than `timeout`. Returns whether the node has ended.
     pub(crate) fn wait_stopped(&self, timeout: Duration) -> bool {
         self.stopped.wait(timeout)
+    }
+
+    /// Like [`Shared::has_stopped`], but never waits, and so may say so a moment earlier.
+    pub(crate) fn has_begun_to_stop(&self) -> bool {
+        self.stopped.has_begun()
     }
 
     pub(crate) fn has_stopped(&self) -> bool {

@@ -1,11 +1,12 @@
 //! The status of a data folder, which its writer thread and the event loop publish for handles.
 
+use crate::net::lock::Lock;
 use core::sync::atomic::Ordering::{Acquire, Release};
 use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::SystemTime;
 
 /// The longest time for which the end of a node waits for its last snapshot.
@@ -63,7 +64,7 @@ pub(crate) struct StorageStatus {
 
 impl StorageStatus {
     pub(crate) fn storage(&self) -> MutexGuard<'_, Storage> {
-        self.storage.lock().unwrap_or_else(PoisonError::into_inner)
+        self.storage.locked()
     }
 
     /// Returns the findings of the writer thread together with those of the event loop.

@@ -18,6 +18,7 @@ use std::hash::DefaultHasher;
 use std::sync::Arc;
 
 use super::shared::Shared;
+use super::view_gate::ViewGate;
 use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::config::Limits;
 use crate::members::MemberView;
@@ -25,7 +26,7 @@ use crate::members::table::MemberEntry;
 use crate::net::lock_free::queue::{Outlet, Queue, to_loop};
 use crate::net::wakeups::mailbox::{NoItem, Receiver, Sender, from_loop};
 use crate::node::Node;
-use crate::state::shared::values::Share;
+use crate::state::shared::merge::Share;
 use crate::state::store::{Store, Time};
 use crate::state::{AttributeEntry, SlotContent, is_control};
 use crate::types::{BootId, Instant, NodeId, Phase, Span};
@@ -46,18 +47,12 @@ pub(crate) struct Requests {
     lacks_batch: AtomicBool,
     /// Whether the program's shared keys are wanted.
     wants_all: AtomicBool,
-    before_arrivals: AtomicU64,
 }
 
 impl Requests {
     /// Adds the program's shared keys to the copy, from the next request on.
     pub(crate) fn want_all(&self) {
         self.wants_all.store(true, SeqCst);
-    }
-
-    /// Returns the request whose view shows all changes of keys from before the last rumor, question, answer or event.
-    pub(crate) fn before_arrivals(&self) -> u64 {
-        self.before_arrivals.load(SeqCst)
     }
 
     /// Asks for a batch even if nothing has changed. Returns the number that [`Batch::request`] will reach.
@@ -119,6 +114,7 @@ impl FeedReader {
 #[derive(Debug)]
 pub(crate) struct FeedWriter {
     requests: Arc<Requests>,
+    gate: Arc<ViewGate>,
     empty: Outlet<Batch>,
     filled: Sender<Batch>,
     /// The batch, if it is neither full nor complete, or if the last changes were all left out.
@@ -150,12 +146,13 @@ pub(crate) struct FeedWriter {
 }
 
 /// Makes both sides of a feed.
-pub(crate) fn feed(limits: &Limits) -> (FeedReader, FeedWriter) {
+pub(crate) fn feed(limits: &Limits, gate: Arc<ViewGate>) -> (FeedReader, FeedWriter) {
     let requests = Arc::new(Requests::default());
     let (empty_in, empty) = to_loop(1);
     let (filled, filled_out) = from_loop(1);
     let writer = FeedWriter {
         requests: Arc::clone(&requests),
+        gate,
         empty,
         filled,
         unfilled: None,
@@ -199,12 +196,12 @@ impl FeedWriter {
         }
     }
 
-    /// Must precede each item for the program. Its reader then sees the keys that have arrived before it, although the
-    /// views are built later: "set the key, then publish `reload`" needs that.
+    /// Must precede each rumor, question and answer for the program, which then waits at the [`ViewGate`] for the keys that have
+    /// arrived before it.
     pub(crate) fn precede_arrival(&mut self, node: &mut Node) {
         self.count_marks(node);
         if core::mem::take(&mut self.has_news) && self.requests.wants_all.load(Relaxed) {
-            self.requests.before_arrivals.store(self.requests.ask_in_round(), SeqCst);
+            self.gate.precede_arrivals(self.requests.ask_in_round());
         }
     }
 
@@ -572,7 +569,7 @@ mod tests {
         node.note_new_address();
         assert_eq!(node.handle_input(Instant::ZERO, Input::Join(&[])), Ok(()));
         (0..KEYS).for_each(|nth| write(&mut node, nth));
-        let (reader, mut writer) = feed(&limits);
+        let (reader, mut writer) = feed(&limits, Arc::default());
         assert!(!writer.send(|| Instant::ZERO, &mut node), "nobody has asked");
         reader.requests.want_all();
         reader.ask_directly();

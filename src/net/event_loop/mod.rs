@@ -143,7 +143,7 @@ impl Loop {
         Ok(Self::with_selector(Some(poll), waker))
     }
 
-    /// Makes an event loop with one node on a network in memory. It opens no file descriptor. The node has no seeds
+    /// Makes an event loop with one node on a network in memory. Unless it `is_driven` by the program, it opens no file descriptor. The node has no seeds
     /// until [`Loop::set_seeds`].
     #[cfg_attr(not(feature = "testing"), expect(dead_code, reason = "only `testing` has a network in memory"))]
     pub(crate) fn in_memory(
@@ -151,8 +151,10 @@ impl Loop {
         params: Params,
         identity: &Identity<'_>,
         options: &Options,
+        is_driven: bool,
     ) -> Result<(Self, Handle), StartError> {
-        let mut event_loop = Self::with_selector(None, LoopWaker::of_parked_thread());
+        let mut event_loop =
+            if is_driven { Self::empty()? } else { Self::with_selector(None, LoopWaker::of_parked_thread()) };
         let port = BoundSocket::in_memory(socket, identity.addr, options);
         let handle = event_loop.add_at(port, params, identity, &[], options)?;
         Ok((event_loop, handle))
@@ -287,9 +289,7 @@ impl Loop {
                 endpoint.queue_notice(now, notice);
             }
         }
-        for endpoint in self.endpoints.iter_mut().flatten() {
-            endpoint.check_processor(self.clock.now());
-        }
+
         let mut now = self.begin();
         while self.running > 0 {
             now = self.step(now)?;
@@ -308,6 +308,7 @@ impl Loop {
             self.endpoints.iter_mut().flatten().for_each(|endpoint| endpoint.share_wakes(moments));
         }
         let mut now = self.clock.now();
+        self.endpoints.iter_mut().flatten().for_each(|endpoint| endpoint.check_processor(now));
         for slot in 0..self.endpoints.len() {
             now = self.round(slot, now, |endpoint, buffers, now| {
                 if endpoint.only_rumors {
@@ -508,6 +509,47 @@ impl Loop {
     /// Returns the first node of the event loop.
     pub(crate) fn first(&mut self) -> Option<&mut Endpoint> {
         self.endpoints.first_mut().and_then(Option::as_mut)
+    }
+}
+
+/// The steps of a [`Driver`](super::Driver), whose program sleeps in place of the event loop.
+#[cfg(unix)]
+impl Loop {
+    pub(crate) const fn selector(&self) -> Option<&Poll> {
+        self.poll.as_ref()
+    }
+
+    /// Gives each node that has something to do its turn, and returns whether there was one. With `looks`, first asks the
+    /// selector what has arrived. Never sleeps.
+    pub(crate) fn run_due(&mut self, looks: bool) -> io::Result<bool> {
+        self.waker.set_awake();
+        self.take_wake_ups();
+        let now = if looks { self.select(Some(Duration::ZERO))? } else { self.clock.now() };
+        let is_due = !self.due.is_empty() && !self.is_paused();
+        if is_due {
+            // The work of the program must not count for the next round.
+            self.processor_time.refresh(now);
+            self.turn(now);
+        }
+        Ok(is_due)
+    }
+
+    /// Returns the time until the next deadline, and makes each handle wake the selector from now on.
+    pub(crate) fn prepare_sleep(&mut self) -> Option<Duration> {
+        if self.is_paused() {
+            return Some(Duration::from_millis(1));
+        }
+        if !self.due.is_empty() || !self.waker.may_sleep() {
+            return Some(Duration::ZERO);
+        }
+        // A node that is idle or has left may have no timer.
+        let deadline = self.deadlines.first().map(|(at, _)| at.since(self.clock.now()).into());
+        (self.running > 0).then(|| deadline.unwrap_or(Duration::from_secs(3_600)))
+    }
+
+    /// Whether a network in memory has paused the first node.
+    fn is_paused(&mut self) -> bool {
+        self.first().and_then(|endpoint| endpoint.port.socket.memory()).is_some_and(|socket| socket.is_paused())
     }
 }
 

@@ -2,13 +2,14 @@
 
 use core::time::Duration;
 use std::collections::BTreeSet;
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Instant;
 
 use super::{Handle, reads};
 use crate::config::Standing;
 use crate::net::channels::calls::{Turn, Work};
 use crate::net::error::CommandError;
+use crate::net::lock::Lock;
 use crate::net::values::Surveyed;
 use crate::node::Input;
 use crate::state::{Inability, Stamp};
@@ -136,7 +137,7 @@ impl Handle {
     }
 
     fn survey_turns(&self) -> MutexGuard<'_, SurveyTurns> {
-        self.0.survey_turns.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.survey_turns.locked()
     }
 
     /// Begins or ends a survey for the caller. Threads that wait then begin their own again.
@@ -192,7 +193,7 @@ impl Handle {
             if began.elapsed() >= timeout {
                 return best.map_or_else(|| self.unconfirmed(), |(_, surveyed)| Ok(surveyed));
             }
-            std::thread::sleep(pause);
+            crate::net::driven::sleep(pause);
             pause = PAUSE_MAX.min(pause * 2);
         }
     }

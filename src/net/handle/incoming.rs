@@ -119,14 +119,7 @@ impl Handle {
     /// If several handles read events, each event goes to only one of them.
     #[must_use]
     pub fn next_event(&self, timeout: Duration) -> Option<Event> {
-        take_within(&self.0.events, timeout).ok().inspect(|event| self.note_event(event))
-    }
-
-    /// Makes the next view show the member that an event is about.
-    fn note_event(&self, event: &Event) {
-        if event.member().is_some() {
-            self.0.viewer.note_change();
-        }
+        take_within(&self.0.events, timeout).ok().inspect(|_| self.0.viewer.note_change())
     }
 
     /// Returns the next notice, which is a condition that an operator may have to act on. Waits up to `timeout` for it.
@@ -192,7 +185,7 @@ impl Handle {
     fn take_from(&self, kind: u8, spare: &mut Vec<u8>) -> Result<Incoming, NoItem> {
         let inner = &*self.0;
         let incoming = match kind {
-            0 => inner.events.try_take().inspect(|event| self.note_event(event)).map(Incoming::Event),
+            0 => inner.events.try_take().inspect(|_| self.0.viewer.note_change()).map(Incoming::Event),
             1 => inner.notices.try_take().map(Incoming::Notice),
             2 => inner.changes.try_take().map(Incoming::Change),
             _ => inner.rumors().try_read(spare).map(Incoming::Delivery),

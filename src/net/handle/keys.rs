@@ -195,16 +195,6 @@ impl Handle {
         self.0.state.call(move |turn| turn.node.estimate(&name))
     }
 
-    /// Watches one key, of any owner. [`Handle::next`] returns its changes.
-    ///
-    /// # Errors
-    /// When the node refuses the request, or the event loop does not accept or answer it.
-    #[doc(hidden)]
-    pub fn watch_key(&self, key: &[u8]) -> Result<(), CommandError> {
-        let key = key.to_vec();
-        self.0.state.request(move |turn| turn.node.watch_key(turn.now, &key))
-    }
-
     /// Watches the keys that begin with `prefix`, or all keys when it is empty. [`Handle::next`] returns their changes.
     ///
     /// # Errors
@@ -212,16 +202,6 @@ impl Handle {
     pub fn watch_prefix(&self, prefix: &[u8]) -> Result<(), CommandError> {
         let prefix = prefix.to_vec();
         self.0.state.request(move |turn| turn.input(Input::Watch(&prefix)))
-    }
-
-    /// Stops watching one key. If the key begins with a watched prefix, its changes are still reported.
-    ///
-    /// # Errors
-    /// When the event loop does not accept or answer the request.
-    #[doc(hidden)]
-    pub fn unwatch_key(&self, key: &[u8]) -> Result<(), CommandError> {
-        let key = key.to_vec();
-        self.0.state.call(move |turn| turn.node.unwatch_key(turn.now, &key))
     }
 
     /// Stops watching the keys that begin with `prefix`.

@@ -175,8 +175,12 @@ impl Handle {
     /// When the node refuses the request, or the loop does not accept or answer it.
     pub fn leave(&self) -> Result<(), CommandError> {
         self.hand_over_briefly();
-        let left =
-            self.0.commands.call_in_steps(|turn| (!turn.node.is_amid_write()).then(|| turn.input(Input::LeaveAtOnce)));
+        let left = self.0.commands.call_in_steps(|turn| {
+            (!turn.node.is_amid_write()).then(|| {
+                turn.workers.close(turn.now, turn.node);
+                turn.input(Input::LeaveAtOnce)
+            })
+        });
         left?.map_err(CommandError::Refused)
     }
 

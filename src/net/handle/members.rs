@@ -161,7 +161,7 @@ impl Handle {
             if is_up || !self.fence().is_valid() || began.elapsed() >= VOTES_WITHIN {
                 return Ok(true);
             }
-            std::thread::sleep(pause);
+            crate::net::driven::sleep(pause);
             pause = (2 * pause).min(VOTES_WITHIN / 20);
         }
         Ok(false)

@@ -8,6 +8,8 @@ mod lifecycle;
 mod rumors;
 mod subscriber;
 
+mod worker;
+
 mod incoming;
 mod questions;
 
@@ -56,6 +58,7 @@ pub use self::questions::{Answers, Asked, Questions};
 pub use self::rumors::RumorReader;
 pub use self::shared_writes::{KeyOp, KeyWrite};
 pub use self::subscriber::{Closer, Subscriber, Subscription};
+pub use self::worker::Worker;
 
 /// Controls a running node. [`Builder::start`](super::Builder::start) returns it.
 ///
@@ -88,6 +91,7 @@ pub use self::subscriber::{Closer, Subscriber, Subscription};
 ///
 /// | need | begin at |
 /// |---|---|
+/// | reading, counting and publishing for each request, without ever waiting | [`worker`](Self::worker) |
 /// | a copy of some topics for each core or task, with borrowed payloads | [`subscriber`](Self::subscriber) |
 /// | several attributes at once, counters, sets | [`set_attributes`](Self::set_attributes), [`add`](Self::add), [`insert`](Self::insert) |
 /// | keys that are durable or expire, merge rules, versions and writers | [`set_with`](Self::set_with), [`write`](Self::write), [`write_shared`](Self::write_shared), [`values`](Self::values), [`shared`](Self::shared) |
@@ -120,7 +124,7 @@ pub(crate) struct Inner {
     pub changes: Receiver<Change>,
     pub events: Receiver<Event>,
     pub notices: Receiver<Notice>,
-    publisher: Publisher,
+    publisher: Arc<Publisher>,
     /// Reads the rumors that this event loop delivers.
     pub own_rumors: Reader,
     desk: Arc<Desk>,
@@ -149,7 +153,7 @@ pub(crate) struct QueueEnds {
     pub events: Receiver<Event>,
     pub notices: Receiver<Notice>,
     pub changes: Receiver<Change>,
-    pub publisher: Publisher,
+    pub publisher: Arc<Publisher>,
     pub own_rumors: Reader,
     pub questions: HandleEnds,
 }
@@ -177,15 +181,7 @@ impl Inner {
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        let shared = &self.0.shared;
-        // After `Handle::stop`, the node ends without a farewell to the other members.
-        let leaves = self.0.leaves.load(Ordering::Relaxed) && !shared.is_stopping();
-        if leaves {
-            Handle::guest(Arc::clone(&self.0)).say_farewell()
-        } else {
-            ending::stop(shared)
-        }
-        ending::wait_for_last_snapshot(shared);
+        Handle::guest(Arc::clone(&self.0)).end();
     }
 }
 
@@ -229,6 +225,18 @@ impl Handle {
             all_rumors: OnceLock::new(),
         });
         Self(Arc::clone(&inner), Some(Arc::new(Owner(inner))))
+    }
+
+    /// Ends the node, because its owner is dropped.
+    pub(crate) fn end(&self) {
+        let shared = &self.0.shared;
+        // After `Handle::stop`, the node ends without a farewell to the other members.
+        if self.0.leaves.load(Ordering::Relaxed) && !shared.is_stopping() {
+            self.say_farewell();
+        } else {
+            ending::stop(shared);
+        }
+        ending::wait_for_last_snapshot(shared);
     }
 
     /// Returns a handle that does not keep the node alive.

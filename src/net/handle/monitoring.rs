@@ -4,7 +4,6 @@
 use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::SeqCst;
 use core::time::Duration;
-use std::sync::PoisonError;
 
 use super::Handle;
 use crate::events::{Event, Notice};
@@ -13,6 +12,7 @@ use crate::net::channels::loop_group::LoopGroup;
 use crate::net::channels::reports::Figures;
 use crate::net::channels::storage::Storage;
 use crate::net::error::CommandError;
+use crate::net::lock::Lock;
 use crate::net::lock_free::on_demand::OnDemand;
 use crate::net::values::{Change, Info, Ranges, Stats};
 use crate::net::wakeups::reader_backoff::poll_until;
@@ -37,7 +37,7 @@ impl Handle {
             name: fixed.name,
             id: fixed.id,
             boot: fixed.boot,
-            cluster: fixed.cluster.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            cluster: fixed.cluster.locked().clone(),
             zone: fixed.zone.to_string(),
             addr: shared.advertised.get(),
             local_addr: fixed.local_addr,
@@ -114,7 +114,7 @@ impl Handle {
     /// Makes a call about the survey. A node has only one, and the program takes precedence over a tap.
     pub(super) fn with_survey<T>(&self, call: impl FnOnce() -> Result<T, CommandError>) -> Result<T, CommandError> {
         let shared = &*self.0.shared;
-        let mut surveyed_at = shared.surveyed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut surveyed_at = shared.surveyed_at.locked();
         if self.1.is_some() {
             *surveyed_at = Some(shared.now());
             drop(surveyed_at);

@@ -102,7 +102,6 @@ impl Handle {
     ///
     /// # Errors
     /// When the event loop does not accept or answer the request.
-    #[doc(hidden)]
     pub fn unsubscribe(&self, topic: Option<Topic>) -> Result<(), CommandError> {
         self.command_all(move |turn| turn.input(Input::Unsubscribe { topic }))
     }

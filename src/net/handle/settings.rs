@@ -1,12 +1,13 @@
 //! The calls that change the settings of a running node: tags, label, address, keys and voters.
 
 use core::net::SocketAddr;
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use super::Handle;
 use crate::config::{SeenVoters, Voters};
 use crate::net::channels::vitals;
 use crate::net::error::{CommandError, SetAddrError, SetSealingError, SetTagsError, SetVotersError};
+use crate::net::lock::Lock;
 use crate::net::values::Setup;
 use crate::seal::{KeyId, Sealing};
 use crate::types::{ClusterKey, Refusal};
@@ -66,7 +67,7 @@ impl Handle {
             return Err(CommandError::Refused(Refusal::BadLabel));
         }
         // The lock also keeps two calls from reaching the event loops in different orders.
-        let mut shown = self.0.shared.fixed.cluster.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shown = self.0.shared.fixed.cluster.locked();
         let (cluster, also_accepted) = (ClusterKey::from_label(label), also_accepted.map(ClusterKey::from_label));
         self.command_all(move |turn| {
             turn.node.set_cluster(turn.now, cluster, also_accepted);
@@ -159,6 +160,6 @@ impl Handle {
     }
 
     fn locked_setup(&self) -> MutexGuard<'_, Setup> {
-        self.0.shared.fixed.setup.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.shared.fixed.setup.locked()
     }
 }

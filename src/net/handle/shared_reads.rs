@@ -2,18 +2,19 @@
 
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use super::{Handle, Inner};
 use crate::bounded::{EntrySlot, SlotSet};
 use crate::events::Key;
 use crate::net::channels::calls::{AnyJob, Copies, ROOM, Turn};
 use crate::net::error::CommandError;
+use crate::net::lock::Lock;
 use crate::net::values::{Contributed, Merged, SharedKey};
 use crate::net::view::merge::Merge;
 use crate::node::Node;
 use crate::state::encoding::Dot;
-use crate::state::shared::values::Share;
+use crate::state::shared::merge::{Share, clamped};
 use crate::state::store::{KeyChanges, KeyWalk, Store};
 use crate::state::{SharedContribution, SharedValue};
 use crate::types::{Class, MergeRule};
@@ -215,9 +216,15 @@ fn assemble(items: Items<Item, 1>) -> Option<Found> {
         // In a conflict of rules, the reader could not tell how to decode a part.
         if value == Merged::Conflict && matches!(its_rule, MergeRule::Counter | MergeRule::Set) {
             held.said = match share {
-                Some(_) if its_rule == MergeRule::Counter && !held.absent => merge.sum().to_string().into_bytes(),
+                Some(_) if its_rule == MergeRule::Counter && !held.absent => merge.tally.sum().to_string().into_bytes(),
                 Some(_) | None => texts.join(&b'\n'),
             };
+        }
+        // An export tells the amounts that expire from those that last, so they must not include an unset part.
+        if let (Some(share), MergeRule::Counter, (.., Some(_))) = (share, its_rule, written)
+            && value != Merged::Conflict
+        {
+            held.said = clamped(share.amount).to_le_bytes().to_vec();
         }
         contributions.push((held, written));
     }
@@ -300,7 +307,7 @@ fn read_in_steps<T: Send + 'static, const N: usize>(
     size: Size,
     copy: CopySlot<T, N>,
 ) -> Result<Items<T, N>, CommandError> {
-    let _only_one = handle.large_read.lock().unwrap_or_else(PoisonError::into_inner);
+    let _only_one = handle.large_read.locked();
     let changes = Some(Box::new(KeyChanges { key, slots: SlotSet::new(size.slots), count: 0, is_void: false }));
     let mut read = Read { walk: KeyWalk::new(key), changes, has_begun: false, rows: Copies::new(0, 0) };
     let (mut items, mut factor) = (Items::new(), 1);

@@ -1,12 +1,13 @@
 //! The agent's calls for shared keys. It writes many in one call of the event loop, and shows the ages of writes.
 
 use core::ops::Range;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use super::shared_reads::Found;
 use super::{Handle, shared_reads};
 use crate::net::channels::calls::Turn;
 use crate::net::error::CommandError;
+use crate::net::lock::Lock;
 use crate::net::system::clock::wall_ms;
 use crate::net::values::Merged;
 use crate::node::Node;
@@ -58,7 +59,7 @@ impl Handle {
         self.let_get_ready();
         let has_total = writes.iter().any(|write| matches!(write.op, KeyOp::BringTo(_)));
         // Otherwise two imports could read the same sum, and both add the difference.
-        let _only_one = has_total.then(|| self.0.import.lock().unwrap_or_else(PoisonError::into_inner));
+        let _only_one = has_total.then(|| self.0.import.locked());
         let (mut outcomes, mut sum) = (Vec::with_capacity(writes.len()), None);
         while outcomes.len() < writes.len() {
             let part = outcomes.len()..writes.len().min(outcomes.len() + WRITES_PER_CALL);
@@ -163,7 +164,7 @@ impl KeyWrite {
             KeyOp::Add(amount) => SharedOp::Add(*amount),
             KeyOp::Insert(element) => SharedOp::Insert(element),
             KeyOp::Remove(element) => SharedOp::Remove(element),
-            KeyOp::BringTo(total) => return bring_to(turn, &write(SharedOp::Unset), sum, *total),
+            KeyOp::BringTo(total) => return bring_to(turn, &write(SharedOp::Unset), sum, *total, self.ttl),
         };
         turn.node.write_any_shared(turn.now, &write(op), self.ttl, matches!(self.op, KeyOp::SetBeside(_)))
     }
@@ -183,12 +184,21 @@ impl KeyWrite {
 }
 
 /// Sets the counter that `unset` names to `total`, by adding the difference. Without a `sum`, reads it.
-fn bring_to(turn: &mut Turn<'_>, unset: &SharedWrite<'_>, sum: Option<Sum>, total: i64) -> Result<(), Refusal> {
+fn bring_to(
+    turn: &mut Turn<'_>,
+    unset: &SharedWrite<'_>,
+    sum: Option<Sum>,
+    total: i64,
+    ttl: Option<Span>,
+) -> Result<(), Refusal> {
     let Sum(present) = sum.unwrap_or_else(|| match turn.node.merged(unset.key) {
         Some((_, SharedValue::Number(present))) => Sum(Some(present)),
         Some(_) | None => Sum(None),
     });
-    let mut write = |op| turn.node.write_any_shared(turn.now, &SharedWrite { op, ..*unset }, None, false);
+    let mut write = |op| {
+        let ttl = ttl.filter(|_| op != SharedOp::Unset);
+        turn.node.write_any_shared(turn.now, &SharedWrite { op, ..*unset }, ttl, false)
+    };
     let added = match present {
         None => return write(SharedOp::Add(total)),
         Some(present) if present == total => return Ok(()),

@@ -59,7 +59,7 @@ impl Subscription {
     }
 
     /// Sets the size of the queue from each event loop, up to 1 GiB. The default is that of
-    /// [`Options::rumors`](crate::net::Options::rumors). A rumor takes its payload and 2 to 58 bytes. Other rumors pass bulk
+    /// [`Options::rumors`](crate::net::Options::rumors). A rumor takes its payload and 2 to 66 bytes. Other rumors pass bulk
     /// ones only in a queue of 2 MiB or more.
     pub const fn queue_bytes(mut self, bytes: usize) -> Self {
         self.queue_bytes = Some(if bytes < QUEUE_MAX { bytes } else { QUEUE_MAX });
@@ -108,7 +108,7 @@ struct EventLoop {
 
 impl EventLoop {
     fn queue(&self, bytes: usize) -> (Outlet, Inbox) {
-        deliveries::queue(bytes, &self.shared.fixed.limits, self.shared.waker())
+        deliveries::queue(bytes, &self.shared)
     }
 }
 

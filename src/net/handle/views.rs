@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use super::Handle;
 use crate::net::error::CommandError;
+use crate::net::view::check_visible;
 use crate::net::view::readers::{Views, Watch};
 use crate::net::view::value::ViewValue;
-use crate::net::view::viewer::check_visible;
 use crate::net::view::{DEPARTURE_KEY, View};
 use crate::state::{SharedOp, SharedWrite};
 use crate::types::{Class, MergeRule, Refusal};
@@ -19,9 +19,10 @@ use crate::types::{Class, MergeRule, Refusal};
 impl Handle {
     /// Returns the usable members with their tags and attributes, and the shared keys, as one consistent value.
     ///
-    /// This copies nothing. The view shows the program's writes so far, the members in the [events](Handle::next) that it
+    /// This copies nothing, and takes no lock. The view shows the program's writes so far, the [events](Handle::next) that it
     /// has read, and the keys that have arrived before its last rumor, question or answer. A thread of its own builds the views,
-    /// so the first call after such an item, or after a series of writes, may wait a moment. If the event loop hangs, that call returns the last view after a second.
+    /// so the first call after a write or an event may wait a moment, and up to a second if the event loop hangs.
+    /// [`Worker::view`](super::Worker::view) never waits.
     #[must_use]
     pub fn view(&self) -> View {
         self.0.viewer.view()
@@ -62,7 +63,7 @@ impl Handle {
     /// # Errors
     /// When the key or the value is too long, the store is full, the node has left, or the event loop does not answer.
     pub fn set_attribute(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<(), CommandError> {
-        self.set_attributes([(key, Some(value))])
+        self.change_attribute(key.as_ref(), Some(value.as_ref()))
     }
 
     /// Returns an attribute of the member with this name, from the present [view](Handle::view).
@@ -76,7 +77,7 @@ impl Handle {
     /// # Errors
     /// When the key is too long, the node has left, or the event loop does not answer.
     pub fn remove_attribute(&self, key: impl AsRef<[u8]>) -> Result<(), CommandError> {
-        self.set_attributes([(key, None::<&[u8]>)])
+        self.change_attribute(key.as_ref(), None)
     }
 
     /// Changes several attributes at once: no view of any member shows a part of the change. `None` removes an
@@ -128,7 +129,8 @@ impl Handle {
     /// ```
     ///
     /// # Errors
-    /// As [`Handle::set`], and when the key has another rule. Only the rules `Conflict` and `Latest` permit a `ttl`.
+    /// As [`Handle::set`], and when the key has another rule. Only the rules `Conflict` and `Latest` permit a `ttl`;
+    /// for counters there is [`Handle::add_with_ttl`].
     pub fn set_with(
         &self,
         key: impl AsRef<[u8]>,
@@ -142,7 +144,7 @@ impl Handle {
         self.write_shared_with(&write, ttl.map(Into::into), false)
     }
 
-    /// Returns the value of a shared key, from the present [view](Handle::view). Does not wait: until the node is
+    /// Returns the value of a shared key, from the present [view](Handle::view). Does not wait for the cluster: until the node is
     /// [ready](Handle::wait_ready), a key may be absent or old.
     #[must_use]
     pub fn get(&self, key: impl AsRef<[u8]>) -> Option<ViewValue> {
@@ -163,6 +165,20 @@ impl Handle {
     /// As [`Handle::set`], and when the key is no counter.
     pub fn add(&self, key: impl AsRef<[u8]>, amount: i64) -> Result<(), CommandError> {
         self.change_shared(key.as_ref(), SharedOp::Add(amount))
+    }
+
+    /// Like [`Handle::add`], but the amount expires, and its room returns by itself.
+    ///
+    /// All that this process has added to the key with a time to live counts until `ttl` after the last such addition. The
+    /// amounts of other processes end by their own times. For a count in each window, put the window into the key.
+    ///
+    /// # Errors
+    /// As [`Handle::add`].
+    pub fn add_with_ttl(&self, key: impl AsRef<[u8]>, amount: i64, ttl: Duration) -> Result<(), CommandError> {
+        let (key, op) = (key.as_ref(), SharedOp::Add(amount));
+        check_visible(key).map_err(CommandError::Refused)?;
+        let write = SharedWrite { key, op, rule: None, class: Class::Urgent, wall_ms: 0 };
+        self.write_shared_with(&write, Some(ttl.into()), false)
     }
 
     /// Inserts an element into a shared set, which begins empty.
@@ -204,6 +220,11 @@ impl Handle {
     #[doc(hidden)]
     pub fn announce_immediate_departure(&self) -> Result<(), CommandError> {
         self.0.viewer.write_attributes(&[(DEPARTURE_KEY.as_bytes(), Some(b"0"))])
+    }
+
+    fn change_attribute(&self, key: &[u8], value: Option<&[u8]>) -> Result<(), CommandError> {
+        check_visible(key).map_err(CommandError::Refused)?;
+        self.0.viewer.write_attributes(&[(key, value)])
     }
 
     fn change_shared(&self, key: &[u8], op: SharedOp<'_>) -> Result<(), CommandError> {

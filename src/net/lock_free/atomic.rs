@@ -3,9 +3,11 @@
 pub(crate) use core::hint::spin_loop;
 pub(crate) use core::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, fence};
 pub(crate) use std::sync::OnceLock;
-pub(crate) use std::thread::{Thread, current, park_timeout, yield_now};
+pub(crate) use std::thread::{Thread, current, yield_now};
 
 use zerocopy::FromZeros;
+
+pub(crate) use crate::net::driven::park_timeout;
 
 /// Allocates `n` words, all zero. The kernel provides zeroed pages on first use, so words that are never written take
 /// no physical memory.

@@ -7,9 +7,10 @@
 
 use core::ops::Deref;
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::atomic::{AtomicBool, AtomicU64};
+use crate::net::lock::Lock;
 
 /// Returns a mutex that an event loop may lock. On macOS, a mutex allocates when it is first locked, so that happens here.
 pub(crate) fn ready_mutex<T>(value: T) -> Mutex<T> {
@@ -47,7 +48,7 @@ struct Slot<T> {
 
 impl<T> Slot<T> {
     fn swap(&self, item: Option<T>) -> Option<T> {
-        core::mem::replace(&mut self.item.lock().unwrap_or_else(PoisonError::into_inner), item)
+        core::mem::replace(&mut self.item.locked(), item)
     }
 }
 

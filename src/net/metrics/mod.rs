@@ -8,7 +8,7 @@ pub(crate) mod format;
 use core::fmt;
 use core::time::Duration;
 use std::collections::{BTreeMap, HashSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
 
 use prometheus_client::collector::Collector;
@@ -19,6 +19,7 @@ use prometheus_client::registry::Unit;
 use super::handle::{Handle, Links};
 use super::values::{Info, Ranges, Stats, Zone};
 use crate::config::{SeenVoters, Standing};
+use crate::net::lock::Lock;
 use crate::rumors::LinkStats;
 use crate::types::{Class, Phase};
 use format::{Out, classic, open_metrics};
@@ -82,7 +83,7 @@ impl Metrics {
         let fold_waits = answers && handle.folding().is_ok_and(|folding| folding.waits_for.is_some());
         let links = answers.then(|| handle.links().ok()).flatten().unwrap_or_default();
         let (stats, ranges) = (handle.stats(), handle.ranges());
-        let mut zones = self.last_zones.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut zones = self.last_zones.locked();
         if let Some(present) = present_zones {
             *zones = present;
             zones.sort_by(|a, b| a.name.cmp(&b.name));

@@ -11,12 +11,13 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Instant;
 
 use crate::events::Notice;
 use crate::net::error::{CommandError, StartError};
 use crate::net::handle::{Handle, Inner};
+use crate::net::lock::Lock;
 use crate::net::system::address::{is_own, reaches, source_towards};
 use crate::types::{NAME_MAX, Name, Phase, Refusal};
 use resolver::thread;
@@ -177,7 +178,7 @@ impl Seeds {
     }
 
     fn resolved(&self) -> MutexGuard<'_, Vec<Seed>> {
-        self.resolved.lock().unwrap_or_else(PoisonError::into_inner)
+        self.resolved.locked()
     }
 }
 

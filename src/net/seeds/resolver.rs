@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use super::name::Seed;
+use crate::net::lock::Lock;
 
 /// The longest time for which [`Resolver::resolve`] waits for answers if it knows at least one address.
 pub const FIRST_IS_ENOUGH: Duration = Duration::from_secs(1);
@@ -101,7 +102,7 @@ impl Resolver {
     }
 
     fn names(&self) -> MutexGuard<'_, BTreeMap<Seed, Name>> {
-        self.0.names.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.names.locked()
     }
 
     /// Looks up all names at the same time. Waits up to `patience` for the answers, but only up to [`FIRST_IS_ENOUGH`]

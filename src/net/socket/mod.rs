@@ -151,8 +151,11 @@ pub(crate) trait MemorySocket: Debug + Send + Sync + UnwindSafe + RefUnwindSafe 
     /// Returns the time at which the next datagram arrives, if one is on its way.
     fn next_arrival(&self) -> Option<Instant>;
 
-    /// Blocks for as long as the node is paused.
+    /// Blocks for as long as the node is paused, unless the program drives it.
     fn wait_while_paused(&self);
+
+    /// Whether the node is paused.
+    fn is_paused(&self) -> bool;
 
     /// Whether the node ends by a crash, and so must not write a last snapshot.
     fn has_crashed(&self) -> bool;

@@ -103,6 +103,8 @@ counters! {
     rumors_unread,
     /// How often the publishers have stopped waiting for a subscriber of this node, because it was too slow.
     subscribers_left_behind,
+    /// Writes that the node has refused, each with the sum of a worker's additions to one counter.
+    additions_refused,
     /// Changes of watched keys lost because the program did not read them in time.
     changes_unread,
     /// The number of times that the event loop published the node's counters for handles.

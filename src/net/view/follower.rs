@@ -29,7 +29,7 @@ impl fmt::Debug for Follower {
 impl Follower {
     /// Starts with a view that has only the node itself.
     pub fn new(node: &Node) -> Self {
-        let (reader, writer) = feed(node.params().limits());
+        let (reader, writer) = feed(node.params().limits(), std::sync::Arc::default());
         reader.requests.want_all();
         reader.ask_directly();
         reader.lend_directly(Batch::new(FIRST_BATCH));

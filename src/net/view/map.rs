@@ -8,6 +8,8 @@ use core::hash::BuildHasher;
 use std::hash::RandomState;
 use std::sync::{Arc, LazyLock};
 
+use smallvec::SmallVec;
+
 /// The key of a [`Map`].
 pub(super) type Key = Arc<[u8]>;
 
@@ -73,7 +75,8 @@ impl<V: Clone + PartialEq> Map<V> {
 
     /// Returns the entries whose keys begin with `prefix`, in the order of the keys.
     pub(super) fn with_prefix<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (&'a [u8], &'a V)> + use<'a, V> {
-        let (mut path, mut link) = (Vec::new(), &self.0);
+        // The nodes at which the way to the next key goes left. There are about ln(n) of them, so they stay on the stack.
+        let (mut path, mut link) = (SmallVec::<_, 48>::new(), &self.0);
         while let Some(tree) = link.as_deref() {
             if *tree.key < *prefix {
                 link = &tree.right;
@@ -82,9 +85,10 @@ impl<V: Clone + PartialEq> Map<V> {
                 link = &tree.left;
             }
         }
-        let prefix = prefix.to_vec();
+        // The first key has the prefix, if any has. So it can stand in for the argument, which may not live as long.
+        let prefix = path.last().copied().and_then(|first| first.key.get(..prefix.len()).filter(|own| *own == prefix));
         core::iter::from_fn(move || {
-            let tree = path.pop().filter(|tree| tree.key.starts_with(&prefix))?;
+            let tree = path.pop().filter(|tree| prefix.is_some_and(|prefix| tree.key.starts_with(prefix)))?;
             path.extend(core::iter::successors(tree.right.as_deref(), |tree| tree.left.as_deref()));
             Some((&*tree.key, &tree.value))
         })

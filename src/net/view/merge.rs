@@ -1,5 +1,5 @@
-//! Merges the [shares](Share) of a shared key outside of the node, by the same rules. A change of one share costs no more
-//! than that share, however many the key has.
+//! Keeps the merge of a shared key outside of the node. A change of one [share](Share) costs no more than that share, however
+//! many the key has.
 
 use core::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use super::map::{Key, Map};
 use super::value::ViewValue;
 use crate::net::values::Merged;
 use crate::state::encoding::LOGICAL_BITS;
-use crate::state::shared::values::{Share, clamped, is_conflicting_unset};
+use crate::state::shared::merge::{Candidates, Outcome, Share, Tally};
 use crate::state::store::Stamp;
 use crate::types::MergeRule;
 
@@ -59,31 +59,15 @@ impl Bag {
     }
 }
 
-/// The value of a key, in the form in which a [`Merge`] has it.
-enum Outcome {
-    Absent,
-    Bytes(Key),
-    Sum,
-    Set,
-    Conflict,
-}
-
 /// The merge of the shares of one key.
 #[derive(Default)]
 pub(crate) struct Merge {
-    /// For each rule, the number of shares with a value, and that of unsets.
-    valued: [u32; MergeRule::ALL.len()],
-    unsets: [u32; MergeRule::ALL.len()],
-    /// The number of unsets that conflict with a value.
-    conflicting: u32,
-    sum: i128,
+    pub tally: Tally,
     elements: Bag,
     /// The values of all other rules, which a conflict shows.
     values: Bag,
     /// The candidates for a maximum or a minimum.
     ranking: BTreeMap<Ranked, u32>,
-    /// The number of values that [leave the rule open](crate::state::encoding::ContributionHead::leaves_rule_open).
-    open: u32,
     /// The values with the rules `Conflict` and `Latest`, and the unsets with `Latest`, in the order of their times.
     timed: Vec<Timed>,
 }
@@ -109,19 +93,14 @@ impl Merge {
 
     fn apply(&mut self, share: &Share, texts: &[Key], sign: i32) {
         let rule = share.head.rule;
-        let count = &mut if share.head.absent { &mut self.unsets } else { &mut self.valued }[rule as usize];
-        *count = count.saturating_add_signed(sign);
-        if share.head.absent && is_conflicting_unset(&share.stamp) {
-            self.conflicting = self.conflicting.saturating_add_signed(sign);
-        }
-        self.sum += share.amount * i128::from(sign);
+        self.tally.apply(share, sign);
         for text in texts {
             if rule == MergeRule::Set { &mut self.elements } else { &mut self.values }.apply(text, sign);
             if matches!(rule, MergeRule::Max | MergeRule::Min) {
                 recount(&mut self.ranking, Ranked(rule, Key::clone(text)), sign);
             }
         }
-        self.open = self.open.saturating_add_signed(sign * i32::from(share.head.leaves_rule_open));
+
         if rule == MergeRule::Latest || rule == MergeRule::Conflict && !share.head.absent {
             let timed = Timed { clock: share.head.clock, stamp: share.stamp, value: texts.first().cloned() };
             match self.timed.binary_search(&timed) {
@@ -136,47 +115,26 @@ impl Merge {
         }
     }
 
-    /// Whether the key has no shares.
-    pub(super) fn is_empty(&self) -> bool {
-        self.valued.iter().chain(&self.unsets).all(|count| *count == 0)
-    }
-
-    fn outcome(&self) -> Option<(MergeRule, Outcome)> {
-        let rules = |counts: [u32; MergeRule::ALL.len()]| {
-            MergeRule::ALL.iter().copied().filter(move |rule| counts[*rule as usize] > 0)
-        };
-        let mut valued = self.valued;
-        if rules(valued).any(MergeRule::adopts_plain_values) {
-            valued[MergeRule::Conflict as usize] -= self.open;
-        }
-        let (mut valued, unset) = (rules(valued), rules(self.unsets).min_by_key(|it| *it == MergeRule::Latest));
-        let Some(rule) = valued.next() else { return unset.map(|rule| (rule, Outcome::Absent)) };
-        if valued.next().is_some() {
-            return Some((MergeRule::Conflict, Outcome::Conflict));
-        }
-        let outcome = match rule {
-            MergeRule::Conflict => match self.values.distinct.only_key() {
-                Some(value) if self.conflicting == 0 => Outcome::Bytes(Key::clone(value)),
-                Some(_) | None => Outcome::Conflict,
-            },
-            MergeRule::Latest => self.timed.last()?.value.clone().map_or(Outcome::Absent, Outcome::Bytes),
-            MergeRule::Max | MergeRule::Min => {
-                let (Ranked(_, best), _) = self.ranking.last_key_value()?;
-                let all = core::iter::once(best).chain(self.timed.iter().filter_map(|it| it.value.as_ref()));
-                Outcome::Bytes(Key::clone(all.reduce(|held, new| if rule.prefers(new, held) { new } else { held })?))
+    fn outcome(&self) -> Option<(MergeRule, Outcome<&Key>)> {
+        self.tally.decide(|rule| {
+            // The timed values of a maximum or a minimum have left their rule open.
+            let ranked = self.ranking.last_key_value().map(|(Ranked(_, best), _)| best);
+            let others = self.timed.iter().filter_map(|it| it.value.as_ref());
+            Candidates {
+                only: self.values.distinct.only_key(),
+                latest: self.timed.last().and_then(|it| it.value.as_ref()),
+                extreme: ranked
+                    .map(|best| others.fold(best, |best, new| if rule.prefers(new, best) { new } else { best })),
             }
-            MergeRule::Counter => Outcome::Sum,
-            MergeRule::Set => Outcome::Set,
-        };
-        Some((rule, outcome))
+        })
     }
 
     /// Returns the value that a view shows.
     pub(super) fn shown(&self) -> Option<ViewValue> {
         match self.outcome()?.1 {
             Outcome::Absent => None,
-            Outcome::Bytes(bytes) => Some(ViewValue::of_bytes(bytes)),
-            Outcome::Sum => Some(ViewValue::new(self.sum().to_string().as_bytes())),
+            Outcome::Bytes(bytes) => Some(ViewValue::of_bytes(Key::clone(bytes))),
+            Outcome::Number(sum) => Some(ViewValue::new(sum.to_string().as_bytes())),
             Outcome::Set => Some(ViewValue::of_set(self.elements.distinct.clone())),
             Outcome::Conflict => Some(self.conflict()),
         }
@@ -185,10 +143,10 @@ impl Merge {
     /// Returns all values of a conflict. It reads as the last one by their milliseconds, and then by their bytes.
     fn conflict(&self) -> ViewValue {
         let mut values = self.values.distinct.clone();
-        if self.valued[MergeRule::Counter as usize] > 0 {
-            values.put(&self.sum().to_string().as_bytes().into(), Some(()));
+        if self.tally.has(MergeRule::Counter) {
+            values.put(&self.tally.sum().to_string().as_bytes().into(), Some(()));
         }
-        if self.valued[MergeRule::Set as usize] > 0 {
+        if self.tally.has(MergeRule::Set) {
             let elements: Vec<_> = self.elements.distinct.with_prefix(&[]).map(|(element, ())| element).collect();
             values.put(&elements.join(&b'\n').into(), Some(()));
         }
@@ -198,18 +156,13 @@ impl Merge {
         ViewValue::of_conflict(last.or(values.last_key()).cloned().unwrap_or_default(), values)
     }
 
-    /// Returns the sum of the shares that add to a counter.
-    pub(crate) fn sum(&self) -> i64 {
-        clamped(self.sum)
-    }
-
     /// Returns the rule and the value, or `None` if the key has no shares.
     pub(crate) fn merged(&self) -> Option<(MergeRule, Merged)> {
         let (rule, outcome) = self.outcome()?;
         let value = match outcome {
             Outcome::Absent => Merged::Absent,
             Outcome::Bytes(bytes) => Merged::Bytes(bytes.to_vec()),
-            Outcome::Sum => Merged::Number(self.sum()),
+            Outcome::Number(sum) => Merged::Number(sum),
             Outcome::Set => Merged::Set(self.elements.distinct.with_prefix(&[]).map(|(it, ())| it.to_vec()).collect()),
             Outcome::Conflict => Merged::Conflict,
         };
@@ -261,7 +214,7 @@ mod tests {
             all.iter().for_each(|(share, texts)| merge.remove(share, texts));
             assert_eq!(merge.merged(), Some((rule, value)), "{reason}");
             shares.iter().for_each(|(share, texts)| merge.remove(share, texts));
-            assert!(merge.is_empty() && merge.merged().is_none(), "{reason}");
+            assert!(merge.tally.is_empty() && merge.merged().is_none(), "{reason}");
         }
     }
 

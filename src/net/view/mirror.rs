@@ -2,16 +2,17 @@
 //! [`Attributes`] decides which attributes these show.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 use super::map::{Key, Map};
 use super::member::{ShownAttributes, ViewMember};
 use super::merge::Merge;
 use super::value::ViewValue;
-use super::{DEPARTURE_KEY, Roster, View, is_control, is_reserved};
+use super::{Contents, DEPARTURE_KEY, Roster, View, is_control, is_reserved};
 use crate::bounded::EntrySlot;
 use crate::net::channels::shared::Shared;
 use crate::net::channels::view_feed::{Batch, MemberRecord, Moment, Record};
-use crate::state::shared::values::Share;
+use crate::state::shared::merge::Share;
 use crate::state::store::Time;
 use crate::state::{AttributeEntry, COMMIT_KEY, MARKER_KEY};
 use crate::types::{BootId, Instant, NodeId, Span};
@@ -142,15 +143,21 @@ impl Mirror {
             self.update_owner(id, moment);
         }
         core::mem::take(&mut self.touched_keys).iter().for_each(|key| self.update_shared(key));
-        let same = self.last.take().filter(|last| last.roster.by_name == self.usable);
-        let is_new = same.as_ref().is_none_or(|last| {
-            last.shared != self.shared || last.control != self.control || last.is_ready != moment.is_ready
-        });
-        let roster =
-            same.map_or_else(|| Roster::new(self.id, self.me.clone(), self.usable.clone()), |last| last.roster);
-        let view =
-            View { roster, shared: self.shared.clone(), control: self.control.clone(), is_ready: moment.is_ready };
-        (self.last.insert(view).clone(), is_new)
+        let roster = match self.last.as_ref().filter(|last| last.contents.roster.by_name == self.usable) {
+            Some(last @ View { contents, .. }) => {
+                if contents.shared == self.shared
+                    && contents.control == self.control
+                    && last.is_ready == moment.is_ready
+                {
+                    return (last.clone(), false);
+                }
+                Arc::clone(&contents.roster)
+            }
+            None => Roster::new(self.id, self.me.clone(), self.usable.clone()),
+        };
+        let contents =
+            Contents { roster, shared: self.shared.clone(), control: self.control.clone(), is_ready: moment.is_ready };
+        (self.last.insert(View::of(Arc::new(contents))).clone(), true)
     }
 
     fn touch(&mut self, id: NodeId) -> &mut Owner {
@@ -199,7 +206,7 @@ impl Mirror {
             Some(SlotKey::Share(key, share)) => {
                 let merge = self.merges.get_mut(&key).expect("the key of each share has a merge");
                 merge.remove(&share.0, &share.1);
-                if merge.is_empty() {
+                if merge.tally.is_empty() {
                     self.merges.remove(&key);
                 }
                 self.touched_keys.insert(key);

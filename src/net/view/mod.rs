@@ -1,19 +1,22 @@
 //! Views: the usable members with their attributes, and the shared keys, as one immutable value.
 //!
 //! ```text
-//!  event loop --changed slots--> thread (viewer, mirror) --View--> readers --> Handle::view, Views, Watch
+//!  event loop --changed slots--> thread (viewer, mirror) --View--> latest --> Handle::view, Worker, Views, Watch
 //! ```
 //! Successive views share all that has not changed (`map.rs`), so a change costs the same in a large store as in a
 //! small one, and so does the difference of two views.
 
+pub(crate) mod early;
 #[cfg(feature = "sim-hooks")]
 pub(crate) mod follower;
 #[cfg(feature = "serde")]
 pub(crate) mod json;
+pub(crate) mod latest;
 mod map;
 pub(crate) mod member;
 pub(crate) mod merge;
 mod mirror;
+mod positions;
 pub(crate) mod readers;
 pub(crate) mod value;
 pub(crate) mod viewer;
@@ -26,9 +29,11 @@ use smallvec::SmallVec;
 
 use self::map::Map;
 use self::member::ViewMember;
+use self::positions::Positions;
 use self::value::ViewValue;
 use crate::owners::{Candidate, Moves, Owner, Shards, choose};
 use crate::state::is_control;
+use crate::types::Refusal;
 
 /// The attribute by which a member announces that it will leave. Any value counts.
 #[doc(hidden)]
@@ -37,6 +42,11 @@ pub const DEPARTURE_KEY: &str = crate::owners::LEAVING;
 /// Whether bruit uses a key for itself. Views do not show such keys.
 pub fn is_reserved(key: &[u8]) -> bool {
     key.starts_with(&[0]) || is_control(key)
+}
+
+/// Refuses a key that views do not show.
+pub(crate) fn check_visible(key: &[u8]) -> Result<(), Refusal> {
+    if is_reserved(key) { Err(Refusal::ReservedKey) } else { Ok(()) }
 }
 
 /// The usable members with their tags and attributes, and the shared keys, as one node saw them at one moment.
@@ -62,6 +72,12 @@ pub fn is_reserved(key: &[u8]) -> bool {
 /// - Keys that begin with `bruit.` are not shown: bruit uses them for itself.
 #[derive(Clone)]
 pub struct View {
+    contents: Arc<Contents>,
+    /// Whether the contents are ready, and the node has not ended.
+    is_ready: bool,
+}
+
+struct Contents {
     roster: Arc<Roster>,
     shared: Map<ViewValue>,
     /// The shared keys that begin with `bruit.`.
@@ -69,12 +85,18 @@ pub struct View {
     is_ready: bool,
 }
 
+impl fmt::Debug for Contents {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.roster.id.fmt(f)
+    }
+}
+
 /// The members of a view. Views that differ only in shared keys have the same roster.
 struct Roster {
     id: ViewId,
     me: ViewMember,
     by_name: Map<ViewMember>,
-    /// The same members in a list. The first reader that needs it makes it, so a change need not visit all members.
+    /// The same members in a list. It is built only if the program reads views, since that visits all members.
     list: OnceLock<Box<[ViewMember]>>,
     candidates: OnceLock<Candidates>,
 }
@@ -83,8 +105,8 @@ struct Roster {
 struct Candidates {
     /// All members, in the order of [`View::members`].
     all: Box<[Candidate]>,
-    /// The positions of those that may own keys.
-    eligible: Box<[u32]>,
+    /// Those that may own keys.
+    eligible: Positions,
 }
 
 impl Roster {
@@ -94,30 +116,39 @@ impl Roster {
 }
 
 impl View {
+    fn of(contents: Arc<Contents>) -> Self {
+        Self { is_ready: contents.is_ready, contents }
+    }
+
+    /// Builds all that a reader would otherwise have to allocate.
+    fn build_lists(&self) {
+        self.candidates();
+    }
+
     /// Returns the usable members, this node included, sorted by name.
     #[must_use]
     pub fn members(&self) -> &[ViewMember] {
-        let Roster { by_name, list, .. } = &*self.roster;
+        let Roster { by_name, list, .. } = &*self.contents.roster;
         list.get_or_init(|| by_name.with_prefix(b"").map(|(_, member)| member.clone()).collect())
     }
 
     fn candidates(&self) -> &Candidates {
-        self.roster.candidates.get_or_init(|| Candidates {
+        self.contents.roster.candidates.get_or_init(|| Candidates {
             all: self.members().iter().map(|member| Candidate::new(member.id(), member.zone())).collect(),
-            eligible: (0..).zip(self.members()).filter(|(_, member)| member.may_own()).map(|(at, _)| at).collect(),
+            eligible: Positions::of(self.members(), ViewMember::may_own),
         })
     }
 
     /// Returns the member with this name, if it is usable.
     #[must_use]
     pub fn member(&self, name: &str) -> Option<&ViewMember> {
-        self.roster.by_name.get(name.as_bytes())
+        self.contents.roster.by_name.get(name.as_bytes())
     }
 
     /// Returns the node that has made the view.
     #[must_use]
     pub fn me(&self) -> &ViewMember {
-        &self.roster.me
+        &self.contents.roster.me
     }
 
     /// Whether the node was [ready](crate::net::Handle::is_ready). If not, shared keys may be absent or old, and members too.
@@ -130,23 +161,23 @@ impl View {
     /// Returns the value of a shared key.
     #[must_use]
     pub fn get(&self, key: impl AsRef<[u8]>) -> Option<&ViewValue> {
-        self.shared.get(key.as_ref())
+        self.contents.shared.get(key.as_ref())
     }
 
     /// Returns the shared keys that begin with `prefix`, with their values, sorted by key.
     pub fn keys(&self, prefix: impl AsRef<[u8]>) -> impl Iterator<Item = (&[u8], &ViewValue)> {
-        self.shared.with_prefix(prefix.as_ref())
+        self.contents.shared.with_prefix(prefix.as_ref())
     }
 
     /// Like [`View::keys`], for the shared keys that begin with `bruit.`.
     pub(crate) fn control_keys(&self, prefix: &str) -> impl Iterator<Item = (&[u8], &ViewValue)> {
-        self.control.with_prefix(prefix.as_bytes())
+        self.contents.control.with_prefix(prefix.as_bytes())
     }
 
     /// Returns the id by which two members can see that their views of the members differ.
     #[must_use]
     pub fn id(&self) -> ViewId {
-        self.roster.id
+        self.contents.roster.id
     }
 
     /// Returns the `count` [owners](crate::owners) of a key, the first owner first, or fewer if there are not so many
@@ -162,14 +193,14 @@ impl View {
 
     /// Returns the members that may own keys, so that you can restrict them further.
     pub fn select(&self) -> Selection<'_> {
-        Selection { view: self, positions: SmallVec::from(&self.candidates().eligible[..]) }
+        Selection { view: self, positions: self.candidates().eligible.clone() }
     }
 
-    fn owners_among(&self, positions: &[u32], key: &[u8], count: usize) -> SmallVec<&ViewMember, 4> {
+    fn owners_among(&self, positions: &Positions, key: &[u8], count: usize) -> SmallVec<&ViewMember, 4> {
         let (members, all) = (self.members(), &self.candidates().all);
         let mut room = SmallVec::<Owner, 4>::from_iter(repeat_n(Owner::default(), count.min(positions.len())));
-        let owners = choose(key, positions.iter().map(|at| all[*at as usize]), &mut room);
-        owners.iter().map(|owner| &members[positions[owner.index()] as usize]).collect()
+        let owners = choose(key, positions.iter().map(|at| all[at]), &mut room);
+        owners.iter().filter_map(|owner| Some(&members[positions.nth(owner.index())?])).collect()
     }
 }
 
@@ -215,7 +246,7 @@ impl fmt::Debug for ViewId {
 
 /// The members of a [`View`] that may own keys. [`View::select`] returns all of them, and each method keeps some.
 ///
-/// Selecting looks at every member, and allocates only for more than 128. Keep the selection to look up many keys.
+/// Selecting looks at every member, and allocates only for more than 4,096. Keep the selection to look up many keys.
 ///
 /// ```no_run
 /// # fn route(node: &bruit::net::Handle) {
@@ -229,8 +260,7 @@ impl fmt::Debug for ViewId {
 #[must_use]
 pub struct Selection<'a> {
     view: &'a View,
-    /// The positions of the selected members in [`View::members`].
-    positions: SmallVec<u32, 128>,
+    positions: Positions,
 }
 
 impl<'a> Selection<'a> {
@@ -252,14 +282,14 @@ impl<'a> Selection<'a> {
     /// Keeps the members for which `keep` returns `true`. It must give the same answers at every member.
     pub fn filter(mut self, mut keep: impl FnMut(&ViewMember) -> bool) -> Self {
         let members = self.view.members();
-        self.positions.retain(|at| keep(&members[*at as usize]));
+        self.positions.retain(|at| keep(&members[at]));
         self
     }
 
     /// Returns the selected members, sorted by name.
     pub fn members(&self) -> impl Iterator<Item = &'a ViewMember> {
         let members = self.view.members();
-        self.positions.iter().map(move |at| &members[*at as usize])
+        self.positions.iter().map(move |at| &members[at])
     }
 
     /// Returns the owners of a key among the selected members, as [`View::owners`] does among all.

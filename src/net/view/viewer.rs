@@ -1,21 +1,26 @@
 //! Starts and runs the thread that builds the views of a node. It sleeps until the event loop sends changes, and ends with
 //! the node. Handles read its views here, and writers wait until views show their writes.
 
+use core::ops::Range;
 use core::sync::atomic::Ordering::{Relaxed, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+
+use std::sync::{Arc, Mutex, MutexGuard, Once};
 use std::{io, thread};
 
+use super::early::Early;
+use super::latest::{Cursor, LatestView, Published};
 use super::mirror::Mirror;
-use super::readers::{Cursor, Published, Views};
-use super::{View, is_control, is_reserved};
+use super::readers::Views;
+use super::{View, is_control};
 use crate::config::Limits;
-use crate::net::channels::calls::Caller;
+use crate::net::channels::calls::{AnyJob, Caller, ROOM, Spares, Turn};
 use crate::net::channels::shared::Shared;
 use crate::net::channels::view_feed::{Batch, FeedReader, Requests};
+use crate::net::driven;
 use crate::net::error::CommandError;
+use crate::net::lock::Lock;
 use crate::net::system::clock::wall_ms;
 use crate::net::wakeups::mailbox::NoItem;
 use crate::state::{AttributeChange, WriteAll, check_attribute};
@@ -39,14 +44,18 @@ pub(crate) struct Viewer {
     known: AtomicU64,
     /// The value of `known` for which a reader has waited.
     shown: AtomicU64,
-    /// The last [request of the event loop](Requests::before_arrivals) for which a reader has waited.
-    awaited: AtomicU64,
 }
 
 impl Viewer {
     pub(crate) fn new(shared: &Arc<Shared>, state: Caller, feed: FeedReader, limits: &Limits) -> Self {
-        let common =
-            Common { shared: Arc::clone(shared), state, feed, published: Arc::default(), early: Mutex::default() };
+        let common = Common {
+            shared: Arc::clone(shared),
+            state,
+            jobs: Spares::default(),
+            feed,
+            published: Arc::default(),
+            early: Mutex::default(),
+        };
         Self {
             common: Arc::new(common),
             limits: limits.clone(),
@@ -57,7 +66,6 @@ impl Viewer {
             // The first reader waits until the thread has copied the keys.
             known: AtomicU64::new(1),
             shown: AtomicU64::new(0),
-            awaited: AtomicU64::new(0),
         }
     }
 
@@ -72,7 +80,7 @@ impl Viewer {
 
     /// Starts the thread, unless it has been started before.
     fn start(&self) -> io::Result<()> {
-        let mut has_thread = self.has_thread.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut has_thread = self.has_thread.locked();
         if !*has_thread {
             let common = Arc::clone(&self.common);
             thread::Builder::new().name("bruit-view".to_owned()).spawn(move || ViewThread::run(common))?;
@@ -85,13 +93,23 @@ impl Viewer {
     pub(crate) fn view(&self) -> View {
         self.first_read.call_once(|| {
             self.common.feed.requests.want_all();
-            let _or_later = self.start();
+            if self.start().is_ok() {
+                // From now on the items for the program wait for views. The earlier ones have not.
+                let gate = &self.common.shared.view_gate;
+                gate.note_read();
+                self.wait_for(gate.before_arrivals());
+            }
         });
         if !self.was_read.load(Relaxed) {
             self.was_read.store(true, Relaxed);
         }
         self.show_known();
         self.latest()
+    }
+
+    /// Returns a reader of the latest view for one thread. Its first view shows the program's writes so far.
+    pub(crate) fn follow_latest(&self) -> LatestView {
+        LatestView::new(&self.common.published, self.view())
     }
 
     /// Notes that the program knows of a change, so that the next view that it reads must show it.
@@ -105,11 +123,6 @@ impl Viewer {
         if self.shown.load(SeqCst) < known {
             self.catch_up();
             self.shown.fetch_max(known, SeqCst);
-        }
-        let request = self.common.feed.requests.before_arrivals();
-        if self.awaited.load(SeqCst) < request {
-            self.wait_for(request);
-            self.awaited.fetch_max(request, SeqCst);
         }
     }
 
@@ -148,7 +161,7 @@ impl Viewer {
 
     /// Asks the thread, if there is one, for a view of the node as it is now. Returns the number of the request.
     fn ask(&self) -> Option<u64> {
-        let has_thread = *self.has_thread.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_thread = *self.has_thread.locked();
         has_thread.then(|| self.common.feed.requests.ask(&self.common.shared))
     }
 
@@ -159,18 +172,18 @@ impl Viewer {
 
     /// Waits until views have answered a request. Gives up if the event loop hangs.
     pub(crate) fn wait_for(&self, request: u64) {
-        self.common.shared.while_running(|timeout| self.shows(request, timeout).then_some(()));
+        self.common.shared.wait_for_view(request);
     }
 
     /// Whether views answer a request within `timeout`.
     pub(crate) fn shows(&self, request: u64, timeout: Duration) -> bool {
-        self.common.published.wait_for(request, timeout)
+        self.common.shared.view_gate.wait(request, timeout)
     }
 
     /// Like [`Viewer::catch_up`], but waits for at most `timeout`.
     pub(crate) fn catch_up_within(&self, timeout: Duration) {
         if let Some(request) = self.ask() {
-            self.common.published.wait_for(request, timeout);
+            self.shows(request, timeout);
         }
     }
 
@@ -181,15 +194,15 @@ impl Viewer {
     }
 
     fn writer_waits(&self) -> bool {
-        let has_followers = self.first_read.is_completed() && Arc::strong_count(&self.common.published) > 1;
-        has_followers || self.was_read.swap(false, Relaxed)
+        let has_followers = self.first_read.is_completed() && self.common.published.has_cursors();
+        // The thread of a driver must not sleep in a write.
+        has_followers || driven::this_thread() == 0 && self.was_read.swap(false, Relaxed)
     }
 
     /// Returns the requests for views if the writer of this key has to wait for one. The event loop then asks for it along
     /// with the write, which saves two wake-ups. Otherwise the writer must [note its change](Self::note_change).
     pub(crate) fn requests_for_write(&self, key: &[u8]) -> Option<Arc<Requests>> {
-        let waits =
-            (is_control(key) || self.writer_waits()) && *self.has_thread.lock().unwrap_or_else(PoisonError::into_inner);
+        let waits = (is_control(key) || self.writer_waits()) && *self.has_thread.locked();
         waits.then(|| Arc::clone(&self.common.feed.requests))
     }
 
@@ -267,6 +280,7 @@ const RETRY: Span = Span::secs(1);
 struct Common {
     shared: Arc<Shared>,
     state: Caller,
+    jobs: Spares<AttributeJob>,
     feed: FeedReader,
     published: Arc<Published>,
     early: Mutex<Early>,
@@ -274,7 +288,7 @@ struct Common {
 
 impl Common {
     fn early(&self) -> MutexGuard<'_, Early> {
-        self.early.lock().unwrap_or_else(PoisonError::into_inner)
+        self.early.locked()
     }
 
     /// Writes ephemeral attributes: all of them, or none.
@@ -283,14 +297,9 @@ impl Common {
         changes: impl Iterator<Item = AttributeChange<'a>>,
         is_group: bool,
     ) -> Result<(), CommandError> {
-        let changes: Vec<_> = changes.map(|(key, value)| (key.to_vec(), value.map(<[u8]>::to_vec))).collect();
-        let (mut write, wall_ms) = (WriteAll::new(is_group), wall_ms());
-        let written = self.state.call_in_steps(move |turn| {
-            let change = |nth: usize| changes.get(nth).map(|(key, value)| (&key[..], value.as_deref()));
-            turn.node.set_wall_clock(wall_ms);
-            turn.node.write_some(turn.now, &mut write, change)
-        });
-        written?.map_err(CommandError::Refused)
+        let fill = |job: &mut AttributeJob| job.fill(changes, is_group);
+        let written = self.state.call_reusing(&self.jobs, fill, |job| job.result)?;
+        written.expect("a call runs before it is answered").map_err(CommandError::Refused)
     }
 
     /// Writes the attributes that have waited for the join.
@@ -306,6 +315,45 @@ impl Common {
         }
         early.clear();
         Ok(())
+    }
+}
+
+/// A write of attributes on its way through the event loop, in memory that serves the next one too.
+#[derive(Default)]
+struct AttributeJob {
+    /// The places of each key and value in `bytes`.
+    changes: Vec<(Range<usize>, Option<Range<usize>>)>,
+    bytes: Vec<u8>,
+    wall_ms: u64,
+    write: Option<WriteAll>,
+    result: Option<Result<(), Refusal>>,
+}
+
+impl AttributeJob {
+    fn fill<'a>(&mut self, changes: impl Iterator<Item = AttributeChange<'a>>, is_group: bool) {
+        if self.bytes.capacity() > ROOM {
+            *self = Self::default();
+        }
+        self.changes.clear();
+        self.bytes.clear();
+        let mut store = |text: &[u8]| {
+            self.bytes.extend_from_slice(text);
+            self.bytes.len() - text.len()..self.bytes.len()
+        };
+        self.changes.extend(changes.map(|(key, value)| (store(key), value.map(&mut store))));
+        self.wall_ms = wall_ms();
+        self.write = Some(WriteAll::new(is_group));
+    }
+}
+
+impl AnyJob for AttributeJob {
+    fn run(&mut self, turn: &mut Turn<'_>) -> bool {
+        let Some(write) = &mut self.write else { return true };
+        let text = |range: &Range<usize>| &self.bytes[range.clone()];
+        let change = |nth: usize| self.changes.get(nth).map(|(key, value)| (text(key), value.as_ref().map(text)));
+        turn.node.set_wall_clock(self.wall_ms);
+        self.result = turn.node.write_some(turn.now, write, change);
+        self.result.is_some()
     }
 }
 
@@ -376,7 +424,13 @@ impl ViewThread {
             self.common.feed.requests.ask(&self.common.shared);
         } else {
             let (view, is_new) = self.mirror.view(&batch.moment);
-            self.common.published.publish(is_new.then_some(view), batch.request);
+            let Common { published, shared, .. } = &*self.common;
+            if is_new {
+                published.publish(&view, &shared.view_gate);
+            }
+            if shared.view_gate.show(batch.request) {
+                shared.wake();
+            }
         }
         batch
     }
@@ -395,106 +449,6 @@ impl ViewThread {
 impl Drop for ViewThread {
     fn drop(&mut self) {
         self.common.published.end();
-    }
-}
-
-/// Refuses a key that views do not show.
-pub(crate) fn check_visible(key: &[u8]) -> Result<(), Refusal> {
-    if is_reserved(key) { Err(Refusal::ReservedKey) } else { Ok(()) }
-}
-
-/// The attributes that wait for the join.
-#[derive(Debug, Default)]
-pub(crate) struct Early {
-    /// The values by key, each with the number of its write.
-    values: BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
-    bytes: usize,
-    /// The keys to remove. An earlier process may have left durable values under them.
-    removals: BTreeSet<Vec<u8>>,
-    /// The attributes of the builder that the node still has, with their present values.
-    given: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// Whether some of the values were set together.
-    is_group: bool,
-    /// The number of changes so far.
-    revision: u64,
-}
-
-impl Early {
-    /// Checks and keeps the attributes of a builder. An error names the key.
-    pub(crate) fn of(limits: &Limits, attributes: &[(Vec<u8>, Vec<u8>)]) -> Result<Self, String> {
-        let mut early = Self::default();
-        for (key, value) in attributes {
-            let change = (&key[..], Some(&value[..]));
-            check_visible(key)
-                .and_then(|()| check_attribute(limits, change))
-                .and_then(|()| early.keep(limits, &[change]))
-                .map_err(|refusal| format!("\"{}\": {refusal}", key.escape_ascii()))?;
-            early.given.insert(key.clone(), value.clone());
-        }
-        Ok(early)
-    }
-
-    /// Notes that the program has changed an attribute. `None` means that it is not to be written again.
-    fn note_change(&mut self, (key, value): AttributeChange<'_>) {
-        match (self.given.get_mut(key), value) {
-            (Some(given), Some(value)) => value.clone_into(given),
-            (Some(_), None) => drop(self.given.remove(key)),
-            (None, _) => {}
-        }
-    }
-
-    /// Lets the attributes of the builder wait for the next join, because the node has lost its membership.
-    fn renew_given(&mut self) {
-        for (key, value) in self.given.clone() {
-            self.forget(&key);
-            self.bytes += key.len() + value.len();
-            self.values.insert(key, (self.revision, value));
-        }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.values.is_empty() && self.removals.is_empty()
-    }
-
-    /// Returns the attributes in the order in which they were set.
-    fn in_order(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        let mut all: Vec<_> = self.values.iter().collect();
-        all.sort_unstable_by_key(|(_, (nth, _))| *nth);
-        all.into_iter().map(|(key, (_, value))| (&key[..], &value[..]))
-    }
-
-    /// Keeps all changes, whose keys must differ from each other, or none if they exceed the limits.
-    pub(super) fn keep(&mut self, limits: &Limits, changes: &[AttributeChange<'_>]) -> Result<(), Refusal> {
-        let (mut keys, mut bytes) = (self.values.len(), self.bytes);
-        for (key, value) in changes {
-            let former = self.values.get(*key).map(|(_, value)| key.len() + value.len());
-            keys = keys + usize::from(value.is_some()) - usize::from(former.is_some());
-            bytes = bytes + value.map_or(0, |value| key.len() + value.len()) - former.unwrap_or(0);
-        }
-        let removed = changes.iter().filter(|(key, value)| value.is_none() && !self.removals.contains(*key));
-        if keys.max(self.removals.len() + removed.count()) > limits.state_keys as usize {
-            return Err(Refusal::StateFull { what: "limits.state_keys", max: limits.state_keys });
-        }
-        if bytes > limits.state_bytes as usize {
-            return Err(Refusal::StateFull { what: "limits.state_bytes", max: limits.state_bytes });
-        }
-        for (key, value) in changes {
-            self.forget(key);
-            self.removals.extend(value.is_none().then(|| key.to_vec()));
-            self.values.extend(value.map(|value| (key.to_vec(), (self.revision, value.to_vec()))));
-        }
-        self.bytes = bytes;
-        self.is_group |= changes.len() > 1;
-        Ok(())
-    }
-
-    fn forget(&mut self, key: &[u8]) {
-        self.revision += 1;
-        self.removals.remove(key);
-        self.bytes -= self.values.remove(key).map_or(0, |(_, value)| key.len() + value.len());
-    }
-
-    fn clear(&mut self) {
-        *self = Self { revision: self.revision + 1, given: core::mem::take(&mut self.given), ..Self::default() };
+        self.common.shared.view_gate.show(u64::MAX);
     }
 }

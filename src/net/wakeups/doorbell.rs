@@ -178,6 +178,11 @@ impl Latch {
         self.doorbell.notify();
     }
 
+    /// Whether the flag is set, or is being set just now.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.has_begun.load(Relaxed)
+    }
+
     /// Whether the flag is set. Waits if it is being set just now.
     pub(crate) fn is_set(&self) -> bool {
         self.is_ready() || self.has_begun.load(Relaxed) && self.sleep(Duration::MAX)

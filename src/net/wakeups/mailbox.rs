@@ -3,9 +3,10 @@
 use core::ops::Deref;
 use core::sync::atomic::Ordering::{Acquire, Release};
 use core::time::Duration;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::doorbell::{Doorbell, Source, sleep_until};
+use crate::net::lock::Lock;
 use crate::net::lock_free::atomic::AtomicBool;
 use crate::net::lock_free::queue::{Queue, ready_mutex};
 
@@ -67,7 +68,7 @@ impl<T> Mailbox<T> {
         // The sender may queue its last items just before it ends, so this is read first.
         let has_ended = self.has_ended.load(Acquire);
         match self.queue.pop_contended() {
-            None if has_ended => self.last.lock().unwrap_or_else(PoisonError::into_inner).take().ok_or(NoItem::Ended),
+            None if has_ended => self.last.locked().take().ok_or(NoItem::Ended),
             item => item.ok_or(NoItem::Empty),
         }
     }
@@ -105,7 +106,7 @@ pub(crate) struct Sender<T>(Arc<Mailbox<T>>);
 impl<T> Sender<T> {
     /// Replaces the item that readers get just before the end. It needs no room in the queue.
     pub(crate) fn end_with(&self, replace: impl FnOnce(Option<T>) -> T) {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.locked();
         *last = Some(replace(last.take()));
     }
 }

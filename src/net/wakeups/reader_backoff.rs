@@ -132,7 +132,7 @@ pub(crate) fn poll_until<T>(timeout: Duration, mut check: impl FnMut() -> Option
         if found.is_some() || left == Duration::ZERO {
             return found;
         }
-        std::thread::sleep(pause.min(left));
+        crate::net::driven::sleep(pause.min(left));
         pause = (pause * 2).min(Duration::from_millis(5));
     }
 }

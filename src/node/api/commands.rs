@@ -7,7 +7,6 @@ use crate::node::{Input, Node};
 use crate::rumors::{Order, Publication};
 use crate::state::{SharedWrite, Stamp, Write};
 use crate::types::{Instant, NodeId, Refusal, RumorId, Topic};
-use crate::wire::KEY_MAX;
 
 /// Each method processes its input before it returns. Afterwards, drain the datagrams and events that the input has
 /// caused, as after [`Node::handle_input`].
@@ -72,7 +71,6 @@ impl Node {
     }
 
     /// Ends the subscription to a topic, or the one to all topics with `None`.
-    #[doc(hidden)]
     pub fn unsubscribe(&mut self, now: Instant, topic: Option<Topic>) {
         self.accept(now, Input::Unsubscribe { topic });
     }
@@ -167,21 +165,6 @@ impl Node {
         self.handle_input(now, Input::Contribute { name, value })
     }
 
-    /// Reports changes of one key, of any owner, as [`Event::Changed`](crate::Event::Changed).
-    ///
-    /// # Errors
-    /// [`Refusal::KeyLength`] if no key has this length, and [`Refusal::TooManyWatches`] if the list of watches is
-    /// full.
-    #[doc(hidden)]
-    pub fn watch_key(&mut self, now: Instant, key: &[u8]) -> Result<(), Refusal> {
-        self.set_now(now);
-        if key.is_empty() || key.len() > KEY_MAX {
-            return Err(Refusal::KeyLength { got: key.len(), max: KEY_MAX });
-        }
-        let max = self.cx.params.limits.watches;
-        if self.states.listeners.watches.add_key(key) { Ok(()) } else { Err(Refusal::TooManyWatches { max }) }
-    }
-
     /// Reports changes of all keys with this prefix, as [`Event::Changed`](crate::Event::Changed). The empty prefix
     /// stands for all keys.
     ///
@@ -192,15 +175,7 @@ impl Node {
         self.handle_input(now, Input::Watch(prefix))
     }
 
-    /// Ends the reports for one key that [`Node::watch_key`] began.
-    #[doc(hidden)]
-    pub fn unwatch_key(&mut self, now: Instant, key: &[u8]) {
-        self.set_now(now);
-        self.states.listeners.watches.remove_key(key);
-    }
-
     /// Ends the reports for a prefix that [`Node::watch_prefix`] began.
-    #[doc(hidden)]
     pub fn unwatch_prefix(&mut self, now: Instant, prefix: &[u8]) {
         self.accept(now, Input::Unwatch(prefix));
     }

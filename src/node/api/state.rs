@@ -119,12 +119,14 @@ impl Node {
     /// Writes a shared key that expires. All members remove the value `ttl` after the write, even if the writer has
     /// gone. A later write of a member that has seen this one replaces both the value and its time to live.
     ///
+    /// An [addition](crate::SharedOp::Add) expires together with the earlier ones of this process that had a time to live: all
+    /// of them count until `ttl` after the last. Those of other processes, and those without a time to live, stay.
+    ///
     /// The time to live has whole milliseconds: at least one, and at most 2^32 - 1 (49 days).
     ///
     /// # Errors
-    /// Returns a [`Refusal`] if the write cannot be carried out now. It is [`Refusal::OtherRule`] unless the operation
-    /// is [`SharedOp::Set`](crate::SharedOp::Set) and the merge rule is [`MergeRule::Conflict`] or
-    /// [`MergeRule::Latest`].
+    /// Returns a [`Refusal`] if the write cannot be carried out now. It is [`Refusal::OtherRule`] unless the write adds to a
+    /// counter, or sets a key with the rule [`MergeRule::Conflict`] or [`MergeRule::Latest`].
     pub fn write_shared_with_ttl(&mut self, now: Instant, write: &SharedWrite<'_>, ttl: Span) -> Result<(), Refusal> {
         write.check_not_reserved()?;
         self.write_any_shared(now, write, Some(ttl), false)

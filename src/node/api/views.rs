@@ -7,8 +7,8 @@ use crate::bounded::{EntrySlot, MemberSlot, SlotSet};
 use crate::members::{MemberView, ZoneView};
 use crate::node::Node;
 use crate::state::encoding::Dot;
+use crate::state::shared::merge::Share;
 use crate::state::shared::set_elements::CHUNK;
-use crate::state::shared::values::Share;
 use crate::state::store::{FEW, KeyChanges, KeyWalk, Mention, Rules, Shape};
 use crate::state::{
     AttributeChange, Coverage, Inability, SharedContribution, SharedWrite, SlotContent, StateView, TappedKeys, WriteAll,

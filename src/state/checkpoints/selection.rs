@@ -7,7 +7,7 @@
 //!
 //! Some of the logs that have been quiet since the horizon must stay:
 //!
-//! - A log of values stays unless it is empty.
+//! - A log of values, or of counters that expire, stays unless it is empty.
 //! - A checkpoint has one entry for each key. If concurrent writes have different merge rules, it merges only those
 //!   of one rule.
 //! - An unset must stay as long as one of its targets can still be live.
@@ -207,8 +207,9 @@ pub(super) fn is_replaceable(keys: Reader<'_>, log: LogSlot, budget: &mut Budget
     match store.log(log).id().kind() {
         // Without the header, nothing shows who the writer is, or whether it has ended.
         LogKind::Totals | LogKind::Values if store.log(log).complete == 0 => false,
-        LogKind::Named | LogKind::Totals => true,
-        LogKind::Values => {
+        LogKind::Named => true,
+        LogKind::Totals if !store.log(log).has_expiring => true,
+        LogKind::Totals | LogKind::Values => {
             let mut last =
                 store.entries_back_from(store.last_up_to(log, u64::MAX)).inspect(|_| budget.spend(1)).enumerate();
             last.all(|(nth, slot)| {

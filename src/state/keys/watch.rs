@@ -1,4 +1,4 @@
-//! Passes the changes of keys to those who watch them: the program, which watches keys and prefixes, and a second reader
+//! Passes the changes of keys to those who watch them: the program, which watches prefixes, and a second reader
 //! beside it. The changes for that reader do not pass through the queue of events, so they cannot displace an event of
 //! the program.
 
@@ -56,47 +56,30 @@ impl Listeners {
     }
 }
 
-/// A watched key, or a prefix whose keys are all watched.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Watch {
-    text: ArrayVec<u8, KEY_MAX>,
-    /// Whether only the key `text` is watched, and not all keys that begin with it.
-    is_key: bool,
-}
+type Prefix = ArrayVec<u8, KEY_MAX>;
 
-impl Watch {
-    /// Creates the record of a watched key or prefix. Returns `None` if the text is longer than a key may be.
-    fn new(text: &[u8], is_key: bool) -> Option<Self> {
-        Some(Self { text: ArrayVec::try_from(text).ok()?, is_key })
-    }
-
-    fn matches(&self, key: &[u8]) -> bool {
-        if self.is_key { key == self.text.as_slice() } else { key.starts_with(&self.text) }
-    }
-}
-
-/// The watched keys and prefixes.
+/// The watched prefixes.
 #[derive(Debug)]
 pub struct Watches {
     /// The first `len` are in use, in ascending order.
-    list: Box<[Watch]>,
+    list: Box<[Prefix]>,
     len: usize,
 }
 
 impl Watches {
-    /// Creates an empty list with room for `watches` keys and prefixes.
+    /// Creates an empty list with room for `watches` prefixes.
     #[must_use]
     pub fn new(watches: usize) -> Self {
-        Self { list: boxed_slice(watches, Watch { text: ArrayVec::new(), is_key: false }), len: 0 }
+        Self { list: boxed_slice(watches, Prefix::new()), len: 0 }
     }
 
     /// Returns the number of bytes that [`Watches::new`] allocates.
     #[must_use]
     pub const fn memory_bytes(watches: usize) -> usize {
-        watches * size_of::<Watch>()
+        watches * size_of::<Prefix>()
     }
 
-    /// Returns the number of watched keys and prefixes.
+    /// Returns the number of watched prefixes.
     #[must_use]
     pub const fn len(&self) -> u32 {
         self.len as u32
@@ -106,62 +89,45 @@ impl Watches {
     /// than a key may be.
     #[must_use]
     pub fn add(&mut self, prefix: &[u8]) -> bool {
-        Watch::new(prefix, false).is_some_and(|watch| self.put(watch))
-    }
-
-    /// Watches one key. Returns `false` if the list is full, or if the key is too long.
-    #[must_use]
-    pub fn add_key(&mut self, key: &[u8]) -> bool {
-        Watch::new(key, true).is_some_and(|watch| self.put(watch))
-    }
-
-    /// Removes a prefix. Keys that also begin with another watched prefix stay watched.
-    pub fn remove(&mut self, prefix: &[u8]) {
-        self.take_out(Watch::new(prefix, false));
-    }
-
-    /// Stops watching this key. If it has a watched prefix, its changes are still reported.
-    pub fn remove_key(&mut self, key: &[u8]) {
-        self.take_out(Watch::new(key, true));
-    }
-
-    /// Removes all keys and prefixes.
-    #[cfg(feature = "net")]
-    pub const fn clear(&mut self) {
-        self.len = 0;
-    }
-
-    fn put(&mut self, watch: Watch) -> bool {
-        let Err(at) = self.list[..self.len].binary_search(&watch) else { return true };
+        let Ok(prefix) = Prefix::try_from(prefix) else { return false };
+        let Err(at) = self.list[..self.len].binary_search(&prefix) else { return true };
         let Some(free) = self.list.get_mut(self.len) else { return false };
-        *free = watch;
+        *free = prefix;
         self.len += 1;
         self.list[at..self.len].rotate_right(1);
         true
     }
 
-    fn take_out(&mut self, watch: Option<Watch>) {
-        if let Some(Ok(at)) = watch.map(|watch| self.list[..self.len].binary_search(&watch)) {
+    /// Removes a prefix. Keys that also begin with another watched prefix stay watched.
+    pub fn remove(&mut self, prefix: &[u8]) {
+        if let Ok(at) = self.list[..self.len].binary_search_by(|other| other[..].cmp(prefix)) {
             self.list[at..self.len].rotate_left(1);
             self.len -= 1;
         }
     }
 
-    /// Whether a key is watched, by itself or by its prefix.
+    /// Removes all prefixes.
+    #[cfg(feature = "net")]
+    pub const fn clear(&mut self) {
+        self.len = 0;
+    }
+
+    /// Whether a key begins with a watched prefix.
     #[must_use]
     pub fn matches(&self, key: &[u8]) -> bool {
-        let (mut list, mut bound) = (&self.list[..self.len], (key, true));
+        let (mut list, mut bound) = (&self.list[..self.len], key);
         // A match sorts at or before the key. If the last such watch is none, an earlier match is a prefix of it too.
         while list.len() > 1 {
-            let end = list.partition_point(|watch| (watch.text.as_slice(), watch.is_key) <= bound);
+            let end = list.partition_point(|watch| watch[..] <= *bound);
             let Some((last, earlier)) = list[..end].split_last() else { return false };
-            if last.matches(key) {
+            if key.starts_with(last) {
                 return true;
             }
-            let common = last.text.iter().zip(key).take_while(|(a, b)| a == b).count();
-            (list, bound) = (earlier, (&key[..common], false));
+            let common = last.iter().zip(key).take_while(|(a, b)| a == b).count();
+            list = earlier;
+            bound = &key[..common];
         }
-        list.first().is_some_and(|watch| watch.matches(key))
+        list.first().is_some_and(|watch| key.starts_with(watch))
     }
 }
 
@@ -207,30 +173,17 @@ mod tests {
     }
 
     #[test]
-    fn a_watched_key_is_no_prefix() {
-        let mut watches = Watches::new(2);
-        assert!(watches.add_key(b"load") && watches.add_key(b"load") && watches.len() == 1);
-        assert!(watches.matches(b"load") && !watches.matches(b"load/1"));
-        assert!(watches.add(b"load") && watches.matches(b"load/1"), "both can be watched");
-        watches.remove(b"load");
-        assert!(watches.matches(b"load") && !watches.matches(b"load/1"));
-        watches.remove_key(b"load");
-        assert!(!watches.matches(b"load"));
-        assert!(!watches.add_key(&[0; KEY_MAX + 1]), "no key is that long");
-    }
-
-    #[test]
     fn the_search_matches_a_scan() {
         let (mut rng, mut watches) = (crate::types::Rng::from_seed(1), Watches::new(6));
         let mut text = |len_min| (0..len_min + rng.below(4)).map(|_| rng.below(3) as u8).collect::<Vec<u8>>();
         for step in 0..20_000 {
             let (watched, key) = (text(u32::from(step % 500 > 0)), text(1));
-            match step % 4 {
-                0 => drop(watches.add(&watched)),
-                1 => drop(watches.add_key(&watched)),
-                _ => watches.take_out(watches.list[..watches.len].get(step % 7).cloned()),
+            if step % 2 == 0 {
+                _ = watches.add(&watched);
+            } else if let Some(prefix) = watches.list[..watches.len].get(step % 7).cloned() {
+                watches.remove(&prefix);
             }
-            assert_eq!(watches.matches(&key), watches.list[..watches.len].iter().any(|watch| watch.matches(&key)));
+            assert_eq!(watches.matches(&key), watches.list[..watches.len].iter().any(|watch| key.starts_with(watch)));
         }
     }
 }

@@ -390,7 +390,11 @@ impl Cleaner<'_> {
     pub fn rewrite_own(&mut self, slot: EntrySlot, key: &[u8], value: Option<&[u8]>) -> bool {
         let (entry, last) = (*self.states.store.get(slot), self.states.writers.last);
         let nature = Nature { removed: value.is_none(), ..entry.nature() };
-        let new = NewEntry { key, value: value.unwrap_or(&[]), nature, ttl: None };
+        let is_counter = self.states.store.shape_of(slot).is_some_and(|shape| shape.rule == Some(MergeRule::Counter));
+        // The rest of an account ends when the whole would have.
+        let ttl = self.states.store.ttl(slot).filter(|_| is_counter && value.is_some());
+        let ttl = ttl.map(|ttl| ttl.saturating_sub(entry.born.age(self.cx.now())));
+        let new = NewEntry { key, value: value.unwrap_or(&[]), nature, ttl };
         let written = self.states.append(self.cx, self.members, entry.log(), new, Room::ToHold);
         // The program may ask for its own last write.
         self.states.writers.last = last;
@@ -446,7 +450,9 @@ impl<'a> Reader<'a> {
     /// Whether an account that arrives repeats something from below the floor of its log, and replaces no entry.
     pub(crate) fn repeats_dropped_part(self, log: LogSlot, draft: &Draft<'_>) -> bool {
         let record = self.store.log(log);
-        let may_repeat = draft.nature.shared && record.floor > 0 && record.id().kind().is_of_writer();
+        // Expiry raises the floor past the beginnings of accounts that live on.
+        let is_lasting = draft.nature.shared && draft.ttl_ms == 0;
+        let may_repeat = is_lasting && record.floor > 0 && record.id().kind().is_of_writer();
         let Some(new) = may_repeat.then(|| Contribution::read(draft.value)).flatten() else { return false };
         let elements = if new.head.rule == MergeRule::Set { new.content } else { &[] };
         let mut versions = elements_of(record.owner, elements).map(|(dot, _)| dot.tag.into()).chain(new.since());

@@ -21,6 +21,7 @@
 pub(super) mod attributes;
 pub(crate) mod cleaning;
 mod copies;
+pub(crate) mod merge;
 mod obsolete;
 pub(crate) mod overwriting;
 pub(crate) mod set_elements;

@@ -9,12 +9,13 @@ use core::ops::Deref;
 
 use arrayvec::{ArrayString, ArrayVec};
 
+use super::merge::{Candidates, Share, Tally, clamped};
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
 use crate::state::Reader;
 use crate::state::encoding::extremes::{Step, steps_in};
-use crate::state::encoding::{Contribution, LOGICAL_BITS, Target, elements_of};
+use crate::state::encoding::{Contribution, ContributionHead, LOGICAL_BITS, Target, elements_of};
 use crate::state::store::{Exclusion, FEW, LogId, LogKind, Mention, Rules, Shape, Stamp};
 use crate::types::MergeRule;
 use crate::wire::shared_hash;
@@ -80,16 +81,6 @@ pub struct SharedContribution<'a> {
     pub said: &'a [u8],
 }
 
-/// The share of a contribution that counts in the value of its key, for a merge outside of the node.
-#[cfg(feature = "net")]
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Share {
-    pub head: crate::state::encoding::ContributionHead,
-    pub stamp: Stamp,
-    /// The amount that it adds to a counter, or else 0.
-    pub amount: i128,
-}
-
 /// One writer's decoded entry for a shared key, with its place in the store.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Held<'a> {
@@ -152,17 +143,6 @@ impl<'a> Held<'a> {
     pub fn last_write(&self) -> Stamp {
         self.cleaned_from.map_or(self.stamp, |version| self.stamp.log().at(version.get().min(self.stamp.version)))
     }
-}
-
-/// Converts to `i64`, saturating.
-pub(crate) fn clamped(amount: i128) -> i64 {
-    i64::try_from(amount).unwrap_or(if amount > 0 { i64::MAX } else { i64::MIN })
-}
-
-/// Whether an unset conflicts with a value that does not name it. That of a counter, set, maximum or minimum does not. It
-/// may stay until a fold, and so outlive the values that have named it.
-pub(crate) fn is_conflicting_unset(unset: &Stamp) -> bool {
-    unset.log().kind() != LogKind::Totals
 }
 
 /// Returns the greater of two values for [`MergeRule::Max`], the smaller one for [`MergeRule::Min`], and otherwise `a`.
@@ -451,45 +431,32 @@ impl<'a> Reader<'a> {
         adopting: Option<MergeRule>,
         counting: impl Iterator<Item = Held<'a>>,
     ) -> Option<(MergeRule, SharedValue<'a>)> {
-        let (mut unset, mut merged) = (None, None::<(MergeRule, &[u8])>);
-        let (mut latest_at, mut latest) = (None, SharedValue::Absent);
-        // The sum has 128 bits until the end, so that it does not depend on the order of the contributions.
-        let (mut sum, mut all_equal, mut has_several_rules) = (0, true, false);
+        let (mut tally, mut are_equal) = (Tally::default(), true);
+        let (mut best, mut latest, mut latest_at) = (None, None, None);
         counting.for_each(|held| {
-            let rule = adopting.filter(|_| held.head.leaves_rule_open).unwrap_or(held.head.rule);
+            let mut share = self.share_of(&held);
+            if let Some(rule) = adopting.filter(|_| held.head.leaves_rule_open) {
+                share.head = ContributionHead { rule, leaves_rule_open: false, ..held.head };
+            }
+            tally.apply(&share, 1);
+            let value = (!held.head.absent).then_some(held.content);
             if latest_at < Some((held.head.clock, held.stamp)) {
                 latest_at = Some((held.head.clock, held.stamp));
-                latest = if held.head.absent { SharedValue::Absent } else { SharedValue::Bytes(held.content) };
+                latest = value;
             }
-            if held.head.absent {
-                unset = Some(rule);
-                all_equal &= !is_conflicting_unset(&held.stamp);
-                return;
-            }
-            let (first_rule, value) = merged.get_or_insert((rule, held.content));
-            if *first_rule != rule {
-                has_several_rules = true;
-                return;
-            }
-            match rule {
-                MergeRule::Conflict => all_equal &= *value == held.content,
-                MergeRule::Max | MergeRule::Min => *value = extreme(rule, value, held.content),
-                MergeRule::Counter => sum += self.counted_amount(&held),
-                MergeRule::Latest | MergeRule::Set => {}
+            if let Some(value) = value.filter(|_| share.head.rule != MergeRule::Counter) {
+                let best = best.get_or_insert(value);
+                are_equal &= *best == value;
+                *best = extreme(share.head.rule, best, value);
             }
         });
-        if has_several_rules {
-            return Some((MergeRule::Conflict, SharedValue::Conflict));
-        }
-        let Some((rule, value)) = merged else { return unset.map(|rule| (rule, SharedValue::Absent)) };
-        let value = match rule {
-            MergeRule::Conflict if !all_equal => SharedValue::Conflict,
-            MergeRule::Conflict | MergeRule::Max | MergeRule::Min => SharedValue::Bytes(value),
-            MergeRule::Latest => latest,
-            MergeRule::Counter => SharedValue::Number(clamped(sum)),
-            MergeRule::Set => SharedValue::Set,
-        };
-        Some((rule, value))
+        let candidates = Candidates { only: best.filter(|_| are_equal), latest, extreme: best };
+        tally.decide(|_| candidates).map(|(rule, outcome)| (rule, outcome.into()))
+    }
+
+    fn share_of(self, held: &Held<'a>) -> Share {
+        let adds = held.head.rule == MergeRule::Counter && !held.head.absent;
+        Share { head: held.head, stamp: held.stamp, amount: if adds { self.counted_amount(held) } else { 0 } }
     }
 
     /// Returns all contributions to a shared key in their public form.
@@ -508,15 +475,15 @@ impl<'a> Reader<'a> {
     #[cfg(feature = "net")]
     pub(crate) fn share(self, slot: EntrySlot) -> Option<(Share, impl Iterator<Item = &'a [u8]> + 'a)> {
         let held = self.counted(self.held_at(slot)?)?;
-        let (mut amount, mut elements, mut value) = (0, None, None);
+        let (mut elements, mut value) = (None, None);
         if !held.head.absent {
             match held.head.rule {
-                MergeRule::Counter => amount = self.counted_amount(&held),
+                MergeRule::Counter => {}
                 MergeRule::Set => elements = Some(self.elements_in(held).map(|found| found.element)),
                 MergeRule::Conflict | MergeRule::Latest | MergeRule::Max | MergeRule::Min => value = Some(held.content),
             }
         }
-        Some((Share { head: held.head, stamp: held.stamp, amount }, elements.into_iter().flatten().chain(value)))
+        Some((self.share_of(&held), elements.into_iter().flatten().chain(value)))
     }
 
     fn shown(self, held: &Held<'a>, is_superseded: bool) -> SharedContribution<'a> {

@@ -260,13 +260,17 @@ impl States {
         check_writer(cx, members, write.op)?;
         let rule = self.reader().rule_for(write)?;
         self.reader().check_comparable(write, rule)?;
-        // Only a write that sets a value can expire, and only with the rules `Conflict` and `Latest`. With the other
-        // rules, the writer's later entries include this one's content, and would keep it after its time to live.
-        if ttl.is_some() && !(rule.replaces() && matches!(write.op, SharedOp::Set(_))) {
+        // The later entries of a set, a maximum or a minimum include this one's content, and would keep it after its time to live.
+        let can_expire = match write.op {
+            SharedOp::Set(_) => rule.replaces(),
+            SharedOp::Add(_) => true,
+            SharedOp::Unset | SharedOp::Insert(_) | SharedOp::Remove(_) => false,
+        };
+        if ttl.is_some() && !can_expire {
             return Err(Refusal::OtherRule { rule });
         }
         self.writers.note_clock(write.wall_ms);
-        let role = Role::of(write.op, rule);
+        let role = Role::of(write.op, rule, ttl.is_some());
         if role == Role::Unsets && self.folds.is_behind(cx, &self.installed) {
             return Err(Refusal::BehindFold);
         }

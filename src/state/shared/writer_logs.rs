@@ -42,6 +42,8 @@ const ARCHIVED_TRIED: usize = 32;
 pub(super) enum Role {
     Values,
     Totals,
+    /// Accounts of counters with a time to live. No fold takes such a log before all of them have expired.
+    Expiring,
     /// Unsets of counters, sets, maxima and minima, and retractions. Nothing replaces them.
     Unsets,
     /// Durable attributes. Their writes bring no time, so a program without a wall clock must not date its shared keys by them.
@@ -49,9 +51,10 @@ pub(super) enum Role {
 }
 
 impl Role {
-    pub(crate) fn of(op: SharedOp<'_>, rule: MergeRule) -> Self {
+    pub(crate) fn of(op: SharedOp<'_>, rule: MergeRule, expires: bool) -> Self {
         match LogKind::for_rule(rule) {
             _ if op == SharedOp::Unset && !rule.replaces() => Self::Unsets,
+            LogKind::Totals if expires => Self::Expiring,
             LogKind::Totals => Self::Totals,
             LogKind::Named | LogKind::Values | LogKind::Checkpoint => Self::Values,
         }
@@ -60,7 +63,7 @@ impl Role {
     pub(crate) const fn kind(self) -> LogKind {
         match self {
             Self::Values | Self::Attributes => LogKind::Values,
-            Self::Totals | Self::Unsets => LogKind::Totals,
+            Self::Totals | Self::Expiring | Self::Unsets => LogKind::Totals,
         }
     }
 }
@@ -69,7 +72,7 @@ impl Role {
 #[derive(Debug, Default)]
 pub(crate) struct WriterLogs {
     /// The log that takes the next writes of each [`Role`].
-    open: [Option<LogId>; 4],
+    open: [Option<LogId>; 5],
     /// The logs that were written last, the latest one at the end.
     pub recent: ArrayVec<LogId, RECENT_LOGS>,
     /// The number of logs that were archived.
@@ -185,7 +188,13 @@ impl WriterLogs {
         let role = match log.kind() {
             LogKind::Values if DurableKey::read(key).is_some() => Role::Attributes,
             LogKind::Values => Role::Values,
+            LogKind::Totals if self.is_open(log) => return,
             LogKind::Totals if is_unset => Role::Unsets,
+            LogKind::Totals
+                if store.find_log(log.owner, log.generation).is_some_and(|at| store.log(at).has_expiring) =>
+            {
+                Role::Expiring
+            }
             LogKind::Totals => Role::Totals,
             LogKind::Named | LogKind::Checkpoint => return,
         };

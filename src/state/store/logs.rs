@@ -38,6 +38,7 @@ pub struct Log {
     pub owner_is_up: bool,
     /// Whether this named log has come from an old data folder, and may have had contributions to shared keys.
     pub is_old: bool,
+
     /// Whether this process has opened the log, and may write to it.
     pub is_writable: bool,
     /// Whether the slot holds a log.
@@ -68,6 +69,8 @@ pub struct Log {
     /// The time since which the owner has not been up in this generation. If the last entry of the log was removed
     /// later, this can be the time of the removal, so that the log is kept for a while longer.
     pub owner_down_since: Instant,
+    /// Whether the log has had an entry with a time to live.
+    pub has_expiring: bool,
 }
 
 // The fields that a comparison of logs reads fill the first 32 bytes, so the alignment keeps them in one cache line.
@@ -87,6 +90,7 @@ impl Log {
         first_to_gossip: 0,
         owner_is_up: false,
         is_old: false,
+        has_expiring: false,
         is_writable: false,
         in_use: false,
         first: 0,

@@ -57,6 +57,7 @@ impl Store {
     fn store(&mut self, log: LogSlot, draft: &Draft<'_>, born: Born, old_text: Option<u32>) -> EntrySlot {
         let record = &mut self.records.logs[log.index()];
         record.is_old |= draft.nature.durable && record.is_ephemeral();
+        record.has_expiring |= draft.ttl_ms > 0;
         self.idle_namer = None;
         let slot = self.take_slot();
         let Records { entries, arena, .. } = &mut self.records;

@@ -433,7 +433,7 @@ fn many_keys_are_read_in_few_calls_as_they_are_one_by_one() {
 fn a_view_shows_the_keys_that_came_before_an_item() {
     let network = Network::new();
     let [a, b] = with_views(&network, ["a", "b"]);
-    b.watch_key(b"config").expect("room");
+    b.watch_prefix(b"config").expect("room");
     for version in 0..100 {
         a.set("config", version.to_string()).expect("room");
         assert!(b.next_change(PATIENCE).is_some());

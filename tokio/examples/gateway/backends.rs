@@ -54,10 +54,9 @@ impl Backends {
     /// Returns the less loaded of two healthy back ends, which take turns. The reports are up to a second old, so all
     /// replicas would rush to the same back end if they chose the least loaded of all.
     pub fn choose(&self, view: &View) -> Option<InFlight<'_>> {
-        let healthy: Vec<_> = self.all.iter().filter(|backend| backend.is_healthy(view)).collect();
-        let first = self.turn.fetch_add(1, Relaxed).checked_rem(healthy.len())?;
-        let pair = [healthy[first], healthy[(first + 1) % healthy.len()]];
-        let backend = pair.into_iter().min_by_key(|backend| backend.load(view))?;
+        let healthy = self.all.iter().filter(|backend| backend.is_healthy(view));
+        let first = self.turn.fetch_add(1, Relaxed).checked_rem(healthy.clone().count())?;
+        let backend = healthy.cycle().skip(first).take(2).min_by_key(|backend| backend.load(view))?;
         backend.in_flight.fetch_add(1, Relaxed);
         Some(InFlight(backend))
     }

@@ -7,7 +7,8 @@
 //! curl -s -o /dev/null -w '%{http_code}\n' '127.0.0.1:8002/?[1-30]'   # 200 for the share of gw-2, then 429
 //! ```
 //!
-//! The replicas share attributes, and each decides from its own view. So no request waits for another replica.
+//! The replicas share attributes, and each decides from its own view, which it reads through workers. So no request waits
+//! for another replica, or for the node.
 
 pub mod backends;
 pub mod client;

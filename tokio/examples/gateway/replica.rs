@@ -1,7 +1,7 @@
 //! One replica of the gateway: it serves requests, and publishes its reports as attributes of its node.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::Router;
@@ -9,14 +9,17 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use bruit::net::{Builder, View};
+use bruit::net::{Builder, View, Worker};
 
-use super::backends::Backends;
+use super::backends::{Backends, InFlight};
 use super::limit::{Limit, WEIGHT};
 use super::{Outcome, client};
 
 /// How long a back end may take to answer a request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+
+/// The shared counter of admitted requests. The part of a replica ends when it has had none for a minute.
+const REQUESTS: &str = "requests";
 
 /// One replica of the gateway.
 pub struct Replica {
@@ -26,6 +29,8 @@ pub struct Replica {
     pub limit: Limit,
     /// The back ends.
     pub backends: Backends,
+ /// One for each thread of the runtime, so one is always free.
+ workers: Vec<Mutex<Worker>>,
 }
 
 impl Replica {
@@ -34,7 +39,19 @@ impl Replica {
         let node = bruit_tokio::start(builder).await?;
         // Without the weights of the others, this replica would take the whole limit.
         node.joined().await.then_some(()).ok_or("the node has ended")?;
-        Ok(Self { node, limit: Limit::new(per_second), backends: Backends::new(backends) })
+        let mut workers = Vec::new();
+        for _ in 0..tokio::runtime::Handle::current().metrics().num_workers() {
+            workers.push(Mutex::new(node.worker().await?));
+        }
+        Ok(Self { node, limit: Limit::new(per_second), backends: Backends::new(backends), workers })
+    }
+
+    /// Counts a request, and chooses its back end. Never waits for the node.
+    fn route(&self) -> Option<InFlight<'_>> {
+        let mut worker = self.workers.iter().cycle().find_map(|worker| worker.try_lock().ok())?;
+        // Only a node that is ending refuses this.
+        _ = worker.add_with_ttl(REQUESTS, 1, Duration::from_secs(60));
+        self.backends.choose(worker.view())
     }
 
     /// Takes the share of the limit for the next second, and publishes the demand and the load of this replica.
@@ -60,7 +77,7 @@ async fn forward(State(replica): State<Arc<Replica>>, uri: Uri) -> Response {
         let why = "the rate limit is reached; try again in a second\n";
         return (StatusCode::TOO_MANY_REQUESTS, [(header::RETRY_AFTER, "1")], why).into_response();
     }
-    let Some(backend) = replica.backends.choose(&replica.node.view()) else {
+    let Some(backend) = replica.route() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "no back end is healthy\n").into_response();
     };
     let path = uri.path_and_query().map_or("/", |path| path.as_str());

@@ -200,7 +200,7 @@ async fn cancelled_commands_are_carried_out_as_a_whole(way: Way) {
     let speaker = start(way, "speaker", &[]).await;
     let listener = start(way, "listener", &[speaker.handle().addr()]).await;
     cancel_pending(listener.subscribe(None, Order::Origin)).await;
-    cancel_pending(speaker.call(|node| node.watch_key(b"k"))).await;
+    cancel_pending(speaker.call(|node| node.watch_prefix(b"k"))).await;
     let used = |node: &Node, limit: &str| {
         node.handle().info().limits.iter().find(|usage| usage.name == limit).expect("the name of a limit").used
     };

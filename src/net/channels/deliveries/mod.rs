@@ -21,6 +21,7 @@ use arrayvec::ArrayVec;
 use self::queue::{ITEM_MAX, Item, Marker, Place};
 use crate::context::deliveries::{Missed, Readers};
 use crate::events::Event;
+use crate::net::channels::view_gate::ViewGate;
 use crate::net::wakeups::doorbell::Doorbell;
 use crate::net::wakeups::readiness::Signal;
 use crate::node::Node;
@@ -106,6 +107,8 @@ pub(crate) struct Writer {
     signal: Arc<Signal>,
     /// The number of bytes that had been queued when the reader was last woken.
     woken_at: u64,
+    /// The request for the view that its last rumors wait for.
+    view: u64,
     pace: Pace,
 }
 
@@ -122,6 +125,7 @@ impl Writer {
             doorbells: [doorbell].into_iter().collect(),
             signal,
             woken_at: 0,
+            view: 0,
             pace: Pace::KeepsUp,
         }
     }
@@ -145,6 +149,10 @@ impl Writer {
         }
     }
 
+    fn wants_own(&self) -> bool {
+        self.selection.as_ref().is_some_and(|selection| selection.wants_own)
+    }
+
     const fn holds(&self) -> bool {
         matches!(self.pace, Pace::Holds { .. })
     }
@@ -164,9 +172,13 @@ impl Writer {
     /// Wakes the readers that sleep, if anything was queued since the last call.
     fn wake(&mut self) {
         if core::mem::replace(&mut self.woken_at, self.outlet.written) != self.outlet.written {
-            self.doorbells.iter().for_each(|doorbell| doorbell.notify());
-            self.signal.raise();
+            self.ring();
         }
+    }
+
+    fn ring(&self) {
+        self.doorbells.iter().for_each(|doorbell| doorbell.notify());
+        self.signal.raise();
     }
 
     /// Decides whether the subscriber keeps up. Returns whether it is left behind from now on.
@@ -225,11 +237,14 @@ pub(crate) struct Deliveries {
     is_paused: bool,
     /// A subscriber is left behind if its queue stays high for this long.
     patience: Span,
+    views: Arc<ViewGate>,
+    /// The last request that views had answered when the readers were last woken.
+    shown: u64,
     pub losses: Losses,
 }
 
 impl Deliveries {
-    pub(crate) fn new(own: Writer, patience: Span) -> Self {
+    pub(crate) fn new(own: Writer, patience: Span, views: Arc<ViewGate>) -> Self {
         let mut writers = Vec::with_capacity(1 + SUBSCRIBERS_MAX);
         writers.push(own);
         Self {
@@ -238,6 +253,8 @@ impl Deliveries {
             holds_streams: false,
             is_paused: false,
             patience,
+            views,
+            shown: 0,
             losses: Losses::default(),
         }
     }
@@ -360,7 +377,9 @@ impl Deliveries {
         for writer in &mut self.writers {
             if let wanted @ 1.. = wanted(writer) {
                 let place = writer.place(node, batch);
-                self.losses.rumors += writer.put(now, Item::of_rumors(&mut self.room, batch, age, wanted), place);
+                writer.view = self.views.before_arrivals();
+                let item = Item::of_rumors(&mut self.room, batch, age, wanted, writer.view);
+                self.losses.rumors += writer.put(now, item, place);
                 is_held |= writer.holds();
             }
         }
@@ -379,9 +398,14 @@ impl Deliveries {
         }
     }
 
+    /// Whether a subscriber gets this node's own rumors.
+    pub(crate) fn wants_own(&self) -> bool {
+        self.writers.iter().any(Writer::wants_own)
+    }
+
     /// Whether the subscribers that get this node's own rumors can take another batch.
     pub(crate) fn takes_own(&self) -> bool {
-        !self.writers.iter().any(|it| it.holds() && it.selection.as_ref().is_some_and(|selection| selection.wants_own))
+        !self.writers.iter().any(|it| it.holds() && it.wants_own())
     }
 
     /// Delivers a batch that this node has just published.
@@ -396,6 +420,10 @@ impl Deliveries {
     /// If a reader were woken for each rumor, and shared a core with the loop, most of the time would go into switches.
     pub(crate) fn wake_readers(&mut self) {
         self.writers.iter_mut().for_each(Writer::wake);
+        let before = core::mem::replace(&mut self.shown, self.views.shown());
+        if self.shown != before {
+            self.writers.iter().filter(|writer| writer.view > before).for_each(Writer::ring);
+        }
     }
 
     /// Decides which subscribers keep up, lets the streams go on if none needs a pause, and reports losses. Returns whether

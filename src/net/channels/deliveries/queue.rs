@@ -14,6 +14,8 @@ use rtrb::{Consumer, Producer, RingBuffer};
 use zerocopy::{FromBytes, FromZeros, Immutable, IntoBytes};
 
 use crate::config::Limits;
+use crate::net::channels::shared::Shared;
+use crate::net::channels::view_gate::ViewGate;
 use crate::net::values::{Delivery, Rumor};
 use crate::net::wakeups::loop_waker::WakeHandle;
 use crate::net::wakeups::mailbox::NoItem;
@@ -43,6 +45,8 @@ struct Head {
     which: u64,
     topic: u64,
     age_ns: u64,
+    /// The request whose view the reader must be able to see first.
+    view: u64,
     boot: u32,
     len: u16,
     /// The kind of the item, and for rumors their class in the upper half.
@@ -79,7 +83,7 @@ pub(super) struct Item<'a> {
 
 impl<'a> Item<'a> {
     /// Writes the rumors of a batch that have a bit in `wanted`.
-    pub fn of_rumors(room: &'a mut [u8], batch: &Batch<'_>, age: Span, wanted: u64) -> Self {
+    pub fn of_rumors(room: &'a mut [u8], batch: &Batch<'_>, age: Span, wanted: u64, view: u64) -> Self {
         let (head, rest) = room.split_at_mut(size_of::<Head>());
         let (contents, mut len) = (batch.contents, 0);
         if wanted == contents.all() {
@@ -98,6 +102,7 @@ impl<'a> Item<'a> {
             which: wanted,
             topic: contents.topic.as_u64(),
             age_ns: age.as_nanos(),
+            view,
             boot: batch.id.boot,
             len: len as u16,
             kind: RUMORS | (batch.class as u8) << 4,
@@ -155,19 +160,21 @@ struct Common {
     /// Whether the event loop wants to be woken when the queue is low.
     is_awaited: AtomicBool,
     waker: WakeHandle,
+    views: Arc<ViewGate>,
     /// A queue with at most this many bytes is *low*.
     low: usize,
 }
 
-/// Makes a queue of about `bytes` bytes. `waker` wakes its event loop.
-pub(crate) fn queue(bytes: usize, limits: &Limits, waker: WakeHandle) -> (Outlet, Inbox) {
-    let sizes = ring_sizes(bytes, limits);
+/// Makes a queue of about `bytes` bytes from an event loop.
+pub(crate) fn queue(bytes: usize, shared: &Shared) -> (Outlet, Inbox) {
+    let sizes = ring_sizes(bytes, &shared.fixed.limits);
+    let (waker, views) = (shared.waker(), Arc::clone(&shared.view_gate));
     let [(near_in, near), (far_in, far)] = sizes.map(RingBuffer::new);
     let (has_ended, lost_at_end, is_awaited) = Default::default();
-    let common = Arc::new(Common { has_ended, lost_at_end, is_awaited, waker, low: HIGH.min(sizes[0] / 2) / 2 });
+    let common = Arc::new(Common { has_ended, lost_at_end, is_awaited, waker, views, low: HIGH.min(sizes[0] / 2) / 2 });
     let outlet = Outlet { near: near_in, far: far_in, bulk: 0, common: Arc::clone(&common), lost: 0, written: 0 };
     let (head, item) = (Head::new_zeroed(), vec![0; ITEM_MAX].into());
-    (outlet, Inbox { near, far, common, head, is_unread: false, item, offset: 0 })
+    (outlet, Inbox { near, far, common, head, is_unread: false, awaits_view: false, item, offset: 0 })
 }
 
 /// The event loop's end of a queue.
@@ -290,6 +297,8 @@ pub(crate) struct Inbox {
     /// The head of the present item. The bits of the rumors that were taken are cleared, and the topic is that of the last one.
     head: Head,
     is_unread: bool,
+    /// Whether the present item has left the ring, but waits at the [`ViewGate`].
+    awaits_view: bool,
     item: Box<[u8]>,
     offset: usize,
 }
@@ -304,6 +313,16 @@ impl Inbox {
     fn fill_from_rings(&mut self) -> Result<(), NoItem> {
         // The event loop may write its last items just before it ends.
         let has_ended = self.common.has_ended.load(Acquire);
+        if !self.awaits_view {
+            self.pop(has_ended)?;
+        }
+        self.awaits_view = !has_ended && !self.common.views.lets_pass(self.head.view);
+        self.is_unread = !self.awaits_view;
+        if self.is_unread { Ok(()) } else { Err(NoItem::Empty) }
+    }
+
+    /// Makes the next item the present one.
+    fn pop(&mut self, has_ended: bool) -> Result<(), NoItem> {
         // The items of the near ring are older than those of the far one, or may pass them.
         let is_far_in_use = !self.far.is_empty();
         let ring = if is_far_in_use && self.near.is_empty() { &mut self.far } else { &mut self.near };
@@ -312,7 +331,6 @@ impl Inbox {
         }
         ring.pop_entire_slice(&mut self.item[..self.head.len.into()]).expect("an item is queued as a whole");
         self.offset = 0;
-        self.is_unread = true;
         fence(SeqCst);
         let common = &*self.common;
         let is_low = || self.near.slots() + self.far.slots() <= common.low;
@@ -324,8 +342,7 @@ impl Inbox {
 
     fn fill_with_last_losses(&mut self) -> Result<(), NoItem> {
         self.head = Head { kind: RESYNC, first: self.common.lost_at_end.swap(0, Relaxed), ..Head::new_zeroed() };
-        self.is_unread = self.head.first > 0;
-        if self.is_unread { Ok(()) } else { Err(NoItem::Ended) }
+        if self.head.first > 0 { Ok(()) } else { Err(NoItem::Ended) }
     }
 
     /// Takes the next delivery, after [`Self::fill`] has succeeded.

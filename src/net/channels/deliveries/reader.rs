@@ -4,9 +4,10 @@
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicBool, AtomicUsize};
 use core::time::Duration;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::queue::Inbox;
+use crate::net::lock::Lock;
 use crate::net::values::Delivery;
 use crate::net::wakeups::doorbell::{Doorbell, Source};
 use crate::net::wakeups::mailbox::{NoItem, sleep_for_item};
@@ -37,14 +38,9 @@ impl Source for Reader {
     }
 
     fn is_ready(&self) -> bool {
-        let states = || self.inboxes.iter().map(|inbox| locked(inbox).fill());
+        let states = || self.inboxes.iter().map(|inbox| inbox.locked().fill());
         states().any(|state| state.is_ok()) || states().all(|state| state != Err(NoItem::Empty))
     }
-}
-
-#[inline]
-fn locked(inbox: &Mutex<Inbox>) -> MutexGuard<'_, Inbox> {
-    inbox.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Reader {
@@ -78,7 +74,7 @@ impl Reader {
         if !self.is_amid_batch.load(Relaxed) {
             return None;
         }
-        let mut inbox = locked(&self.inboxes[self.turn.load(Relaxed)]);
+        let mut inbox = self.inboxes[self.turn.load(Relaxed)].locked();
         let delivery = inbox.is_amid_batch().then(|| inbox.take().copied_into(spare));
         self.is_amid_batch.store(inbox.is_amid_batch(), Relaxed);
         delivery
@@ -100,7 +96,7 @@ impl Reader {
     pub(crate) fn try_read(&self, spare: &mut Vec<u8>) -> Result<Delivery, NoItem> {
         let (last, mut nothing) = (self.turn.load(Relaxed), NoItem::Ended);
         for turn in (last + 1..self.inboxes.len()).chain(0..=last) {
-            let mut inbox = locked(&self.inboxes[turn]);
+            let mut inbox = self.inboxes[turn].locked();
             match inbox.fill() {
                 Ok(()) => {
                     let delivery = inbox.take().copied_into(spare);

@@ -47,7 +47,7 @@ impl Reread {
             let item = if let Some((batch, age)) = node.retained_from(now, cursor.next) {
                 cursor.last = batch.last();
                 cursor.next.sequence = batch.last() + 1;
-                Item::of_rumors(room, &batch, age, batch.contents.all())
+                Item::of_rumors(room, &batch, age, batch.contents.all(), 0)
             } else {
                 let Cursor { next: RumorId { origin, boot, .. }, last } = self.cursors.remove(0);
                 Item::of_marker(room, Marker::Reread { origin, boot, to: last })

@@ -32,6 +32,7 @@ use crate::net::channels::questions::{self, LoopEnds};
 use crate::net::channels::reports::{LoopHistograms, Reports};
 use crate::net::channels::shared::{Fixed, Shared};
 use crate::net::channels::view_feed::{self, FeedWriter};
+use crate::net::channels::workers::Workers;
 use crate::net::data_dir::{self, SnapshotSender};
 use crate::net::error::{StartError, os};
 use crate::net::handle::{Handle, QueueEnds};
@@ -76,6 +77,7 @@ pub(crate) struct Endpoint {
     has_fresh_salt: bool,
     pub series: requests::Series,
     pub publications: Publications,
+    pub workers: Workers,
     pub deliveries: Deliveries,
     pub state: CallQueue,
     pub changes: LossyWriter<Change>,
@@ -218,6 +220,7 @@ struct Queues {
     events: LossyWriter<Event>,
     notices: LossyWriter<Notice>,
     publications: Publications,
+    workers: Workers,
     deliveries: Deliveries,
     state: CallQueue,
     changes: LossyWriter<Change>,
@@ -233,13 +236,15 @@ fn queues(shared: &Arc<Shared>, options: &Options, params: &Params, notices_max:
     let (events, event_receiver) = events::queue(options.events);
     let (notices, notice_receiver) = events::queue(notices_max);
     let (publisher, publications) = publications::publications(options.publications, limits);
-    let (outlet, inbox) = deliveries::queue(shared.fixed.queue_bytes, limits, shared.waker());
+    let publisher = Arc::new(publisher);
+    let workers = Workers::new(Arc::clone(&publisher));
+    let (outlet, inbox) = deliveries::queue(shared.fixed.queue_bytes, shared);
     let doorbell = Arc::<Doorbell>::default();
     let own = Writer::new(outlet, None, Arc::clone(&doorbell), Arc::clone(&shared.signal));
-    let deliveries = Deliveries::new(own, crate::rumors::patience(params));
+    let deliveries = Deliveries::new(own, crate::rumors::patience(params), Arc::clone(&shared.view_gate));
     let reader = Reader::new(inbox, doorbell, options.spin > Duration::ZERO);
     let (changes, change_receiver) = events::queue(options.changes);
-    let (feed, views) = view_feed::feed(limits);
+    let (feed, views) = view_feed::feed(limits, Arc::clone(&shared.view_gate));
     let viewer = Viewer::new(shared, state_caller.clone(), feed, limits);
     let (handle_ends, questions) = questions::channel();
     let ends = QueueEnds {
@@ -253,7 +258,7 @@ fn queues(shared: &Arc<Shared>, options: &Options, params: &Params, notices_max:
         questions: handle_ends,
     };
     let handle = Handle::new(Arc::clone(shared), ends, viewer);
-    (Queues { commands, events, notices, publications, deliveries, state, changes, questions, views }, handle)
+    (Queues { commands, events, notices, publications, workers, deliveries, state, changes, questions, views }, handle)
 }
 
 impl Endpoint {
@@ -311,6 +316,7 @@ impl Endpoint {
             has_fresh_salt: false,
             series: requests::Series::default(),
             publications: queues.publications,
+            workers: queues.workers,
             deliveries: queues.deliveries,
             state: queues.state,
             changes: queues.changes,
@@ -374,7 +380,7 @@ impl Endpoint {
     /// of the end of a leave, or of the arrival of a datagram that a network in memory delays.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let mut next = self.node.poll_timeout().into_iter().chain(self.backlog.again_at()).chain(self.closes_by).min();
-        next = next.into_iter().chain(self.series.due()).chain(self.deliveries.due()).min();
+        next = next.into_iter().chain(self.series.due()).chain(self.deliveries.due()).chain(self.workers.due()).min();
         if let Some(socket) = self.port.socket.memory() {
             next = next.into_iter().chain(socket.next_arrival()).min();
         }
@@ -396,6 +402,8 @@ impl Endpoint {
     pub(crate) fn end(mut self, now: Instant) {
         let has_crashed = self.port.socket.memory().is_some_and(|socket| socket.has_crashed());
         self.give_up_backlog();
+        self.workers.close(now, &mut self.node);
+        self.report_refused_additions(now);
         if !has_crashed {
             self.close_at_once(now);
         }
@@ -425,6 +433,7 @@ fn memory_bytes(options: &Options, limits: &Limits, max_datagram: usize, notices
         + Mailbox::<Notice>::memory_bytes(notices_max)
         + Publications::memory_bytes(options.publications, limits)
         + Deliveries::memory_bytes(options.rumors, limits)
+        + Workers::MEMORY_BYTES
         + LoopEnds::memory_bytes()
         + FeedWriter::memory_bytes(limits)
 }

@@ -18,7 +18,7 @@ impl Endpoint {
     /// Takes the output of the node after an input: datagrams go into the outgoing batch, events into the queues.
     pub(crate) fn take_output(&mut self, now: Instant, buffers: &mut Buffers) {
         if self.node.phase() == Phase::Leaving {
-            self.node.show_last_rumor(self.publications.len());
+            self.node.show_last_rumor(self.publications.len() + self.workers.rumors());
         }
         // Measure the time to write datagrams only after the first input of each round, because reading the clock twice
         // after every input would cost too much.
@@ -50,7 +50,6 @@ impl Endpoint {
         // must find the member in that copy, and the reader of `Joined` may publish at once.
         self.publish_members();
         self.shared.vitals.store_phase(self.node.phase());
-        self.views.precede_arrival(&mut self.node);
         self.queue_event(now, first);
         while let Some(event) = self.node.poll_queued_event() {
             self.queue_event(now, event);
@@ -71,6 +70,14 @@ impl Endpoint {
         self.publish_members();
         self.views.precede_arrival(&mut self.node);
         self.deliveries.take_from(now, &mut self.node, waits, |loss| self.traces.report_event(now, loss))
+    }
+
+    /// Counts the additions of workers that the node has refused, and reports them if a notice is due.
+    pub(super) fn report_refused_additions(&mut self, now: Instant) {
+        self.io.additions_refused += core::mem::take(&mut self.workers.refusals);
+        if let Some(notice) = self.workers.take_notice(now) {
+            self.queue_notice(now, notice);
+        }
     }
 
     /// Counts what the subscribers have lost.
@@ -104,7 +111,7 @@ impl Endpoint {
 
     /// Tells the handles and the log how many rumors the node has not sent. Call this when it has left or ends.
     pub(super) fn report_unsent_rumors(&mut self) {
-        let unsent = self.node.unsent_rumors().saturating_add(self.publications.len());
+        let unsent = self.node.unsent_rumors().saturating_add(self.publications.len() + self.workers.rumors());
         if self.shared.departure.note_unsent(unsent) && unsent > 0 {
             self.traces.report_unsent(unsent);
         }

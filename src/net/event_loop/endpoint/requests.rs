@@ -58,8 +58,8 @@ impl Endpoint {
 
     /// Takes a step of a call, and publishes its effects. If it was the last, answers the call then, and returns `true`.
     fn carry_out(&mut self, now: Instant, call: &Call, buffers: &mut Buffers) -> bool {
-        let Self { node, shared, rereading, deliveries, .. } = self;
-        let is_done = call.run(&mut Turn { now, node, shared, rereading, deliveries });
+        let Self { node, shared, rereading, deliveries, workers, .. } = self;
+        let is_done = call.run(&mut Turn { now, node, shared, rereading, deliveries, workers });
         if let Some(snapshots) = &self.snapshots {
             // Otherwise a handle could read that everything is stored right after its own write.
             snapshots.publish(&self.node);
@@ -72,6 +72,15 @@ impl Endpoint {
         }
         self.end_lap(Job::Calls);
         is_done
+    }
+
+    /// Takes the rumors and the additions of the workers.
+    pub(super) fn take_from_workers(&mut self, now: Instant, buffers: &mut Buffers) {
+        if self.workers.take_some(now, &mut self.node) {
+            self.take_output(now, buffers);
+            self.end_lap(Job::Calls);
+        }
+        self.report_refused_additions(now);
     }
 
     /// Carries out the calls of handles about questions.
@@ -109,6 +118,9 @@ impl Endpoint {
         }
         // Read the clock again: the age of a rumor counts from its publication, not from when the event loop woke up.
         let now = now.max(self.shared.now());
+        if self.deliveries.wants_own() {
+            self.views.precede_arrival(&mut self.node);
+        }
         let before = self.publications.published();
         self.sent_at_refusal = None;
         // In other phases, the publications wait for a join, or count as unsent.
@@ -143,7 +155,8 @@ impl Endpoint {
 
     /// Makes the node check that another member holds its keys and rumors, if a handle has asked for that.
     pub(crate) fn hand_over_if_told(&mut self, now: Instant, buffers: &mut Buffers) {
-        if self.shared.departure.wants_handover() {
+        let departure = &self.shared.departure;
+        if departure.wants_handover() && self.workers.flush(departure.is_last_handover()) {
             // The handover includes the rumors that were queued before it was requested.
             let within = self.shared.departure.start_handover();
             self.waiting_handover = Some((self.publications.end(), within));
@@ -183,6 +196,7 @@ impl Endpoint {
             // The node would complete an unset at once, and leave a group incomplete.
             Phase::Joined if self.node.is_amid_write() => self.pending.work = true,
             Phase::Idle | Phase::Joining | Phase::Joined => {
+                self.workers.close(now, &mut self.node);
                 let left = self.node.handle_input(now, Input::LeaveAtOnce);
                 debug_assert!(left.is_ok(), "only a node that is leaving or has left refuses this");
                 self.take_output(now, buffers);

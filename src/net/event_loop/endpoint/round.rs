@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  errors -> datagrams, a batch at a time -> datagrams that other event loops of the node have passed on -> commands
-//!  -> publications -> tick, when due -> questions -> a part of a snapshot -> send -> members -> views -> counters
+//!  -> workers -> publications -> tick, when due -> questions -> a part of a snapshot -> send -> members -> views -> counters
 //!  after each step, the node's datagrams go into the outgoing batch and its events into the queues
 //! ```
 //! The socket is read before timers run. So an ack that has arrived counts even if the event loop is late, and its
@@ -69,6 +69,7 @@ impl Endpoint {
         }
         self.take_commands(now, buffers);
         self.take_question_calls(now, buffers);
+        self.take_from_workers(now, buffers);
         self.hand_over_if_told(now, buffers);
         self.leave_if_told(now, buffers);
         self.take_state_calls(now, buffers);
@@ -148,12 +149,16 @@ impl Endpoint {
             self.tap.report_lost_items(tap);
         }
         self.publish_members();
-        let (mut last_job, holds_views) = (Job::Sending, self.series.holds_views(began, self.views.is_asked()));
-        let begin_views = || {
-            self.laps.end(self.shared.now(), core::mem::replace(&mut last_job, Job::Views));
-            self.laps.ended
-        };
-        self.pending.work |= !holds_views && self.views.send(begin_views, &mut self.node) || self.has_output_left;
+        let mut last_job = Job::Sending;
+        if !self.series.holds_views(began, self.views.is_asked()) {
+            let begin_views = || {
+                self.laps.end(self.shared.now(), core::mem::replace(&mut last_job, Job::Views));
+                self.laps.ended
+            };
+            let has_more = self.views.send(begin_views, &mut self.node);
+            self.pending.work |= has_more;
+        }
+        self.pending.work |= self.has_output_left;
         self.pending.work |= self.may_publish_again();
         self.offer_room(began);
         self.count_unread();

@@ -5,7 +5,7 @@ use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::SeqCst;
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Wake;
 
 use crossbeam_utils::sync::{Parker, Unparker};
@@ -14,6 +14,7 @@ use super::ClusterKeysError;
 use super::exchange::{MemberKeys, Orders};
 use crate::net::error::{CommandError, SetSealingError};
 use crate::net::handle::Handle;
+use crate::net::lock::Lock;
 use crate::seal::{Key, KeyFingerprint, KeyId, Keyring, Sealing};
 
 /// The keys of a node after a change. [`ClusterKeys::on_change`](crate::net::ClusterKeys::on_change) passes it.
@@ -67,7 +68,7 @@ impl fmt::Debug for OwnKeys {
 }
 
 pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.locked()
 }
 
 fn ids(sealing: &Sealing) -> Vec<KeyId> {

@@ -4,11 +4,13 @@
 use core::task::{Context, Poll, Waker};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::net::channels::questions::{BATCHES, Batch, CALLS, Call, CallResult, HandleEnds, Item, Order, Report};
 use crate::net::channels::shared::Shared;
+use crate::net::lock::Lock;
 use crate::net::values::Answer;
+use crate::net::wakeups::doorbell::{Doorbell, sleep_until};
 use crate::net::wakeups::mailbox::{Mailbox, NoItem, sleep_for_item};
 use crate::questions::messages::question_piece::PIECE;
 use crate::questions::{QuestionError, QuestionId};
@@ -195,7 +197,7 @@ impl Desk {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     /// Queues a call. With `place`, it needs room, and waits for that in the given queue until the deadline.
@@ -288,6 +290,10 @@ impl Desk {
             let take =
                 || if self.blocked.try_take().is_ok() { Ok(None) } else { self.ends.reports.try_take().map(Some) };
             let report = sleep_for_item([&*self.ends.reports, &self.blocked], wait, take);
+            let before_arrivals = self.shared.view_gate.before_arrivals();
+            if matches!(report, Ok(Some(Report::Batch(_)))) && !self.shared.view_gate.lets_pass(before_arrivals) {
+                self.shared.wait_for_view(before_arrivals);
+            }
             let (mut state, now) = (self.lock(), self.now());
             match report {
                 Ok(Some(Report::Done(queue, call, result))) => state.on_done(queue, call, result, &mut wakers),
@@ -316,7 +322,7 @@ impl Desk {
 #[derive(Debug)]
 pub(super) struct Inbox<T> {
     content: Mutex<Content<T>>,
-    changed: Condvar,
+    changed: Doorbell,
 }
 
 #[derive(Debug)]
@@ -342,11 +348,11 @@ impl<T> Content<T> {
 impl<T> Inbox<T> {
     pub(super) fn new() -> Self {
         let content = Content { start: None, items: VecDeque::new(), is_closed: false, waker: None };
-        Self { content: Mutex::new(content), changed: Condvar::new() }
+        Self { content: Mutex::new(content), changed: Doorbell::default() }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Content<T>> {
-        self.content.lock().unwrap_or_else(PoisonError::into_inner)
+        self.content.locked()
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -366,12 +372,8 @@ impl<T> Inbox<T> {
 
     /// Waits until `read` is ready, but not longer than `timeout`.
     pub(super) fn wait<R>(&self, timeout: Duration, mut read: impl FnMut(&mut Content<T>) -> Poll<R>) -> Poll<R> {
-        let mut result = Poll::Pending;
-        drop(self.changed.wait_timeout_while(self.lock(), timeout, |content| {
-            result = read(content);
-            result.is_pending()
-        }));
-        result
+        let look = || Some(read(&mut self.lock())).filter(Poll::is_ready);
+        sleep_until([&self.changed], timeout, look).unwrap_or(Poll::Pending)
     }
 
     /// Calls `read`. Unless it is ready, the task is woken by the next change.

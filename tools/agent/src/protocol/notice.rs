@@ -69,6 +69,9 @@ pub fn fields(notice: &Notice) -> Vec<(&'static str, Value)> {
         Notice::Fence { valid } => vec![("valid", (*valid).into())],
         Notice::Released(released) => member(released),
         Notice::RestoredCopy { by } => vec![("by", by.to_string().into())],
+        Notice::AdditionsRefused { key, writes, amount, .. } => {
+            vec![("key", key.to_string().into()), ("writes", (*writes).into()), ("amount", (*amount).into())]
+        }
         Notice::SlowCipher { lacks } => vec![("lacks", (*lacks).into())],
         Notice::NotPinned { event_loop, os_error } => {
             vec![("event_loop", (*event_loop).into()), ("os_error", (*os_error).into())]

@@ -25,6 +25,7 @@ pub fn refused(error: CommandError) -> Failure {
             | Refusal::PayloadTooLong { .. }
             | Refusal::RumorsWait { .. }
             | Refusal::TooManySubscribers { .. }
+            | Refusal::TooManyWorkers { .. }
             | Refusal::TooManyTopics { .. }
             | Refusal::NotANumber
             | Refusal::TooManyAverages { .. }

@@ -13,7 +13,7 @@ use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::progress::Line;
 
 use super::room::Size;
-use super::{Content, Expiry, Value, is_command, now_ms, rule_named, sort};
+use super::{Content, Counter, Expiry, Value, is_command, now_ms, rule_named, sort};
 use crate::time::Time;
 
 /// The pause between two questions whether the agent is ready.
@@ -106,11 +106,24 @@ fn bytes(said: &Said) -> Vec<u8> {
     said.value_hex.as_deref().and_then(from_hex).unwrap_or_else(text)
 }
 
+fn counter(key: &Key, now: u64) -> Option<Counter> {
+    let number = |said: &Said| said.value.as_deref()?.parse::<i64>().ok();
+    let (total, writers) = (number(&key.said)?, key.writers.iter().filter(|writer| !writer.absent));
+    let Some(left) = writers.clone().filter_map(|writer| writer.left_ms).max() else { return Some(total.into()) };
+    let (expiring, lasting): (Vec<_>, Vec<_>) = writers.partition(|writer| writer.left_ms.is_some());
+    let rest = expiring.iter().try_fold(total, |rest, writer| Some(rest.saturating_sub(number(&writer.said)?)))?;
+    Some(Counter {
+        total,
+        expiry: Expiry::At(now.saturating_add(left)),
+        lasting: (!lasting.is_empty()).then_some(rest),
+    })
+}
+
 /// Returns the content of a key that was listed at the time `now`.
 fn content(key: &Key, now: u64) -> Option<Content> {
     let rule = rule_named(key.rule.as_deref()?)?;
     match rule {
-        Rule::Counter => return Some(Content::Counter(key.said.value.as_deref()?.parse().ok()?)),
+        Rule::Counter => return counter(key, now).map(Content::Counter),
         Rule::Set => return Some(Content::Set(key.elements.as_ref()?.iter().map(bytes).collect())),
         Rule::Conflict | Rule::Latest | Rule::Max | Rule::Min => {}
     }

@@ -30,7 +30,8 @@ const FIELDS_MAX: usize = 32;
 
 const EXAMPLE: &str = r#"each line is one JSON object, such as {"key":"color","value":"red"}"#;
 const OF_VALUE: [&str; 4] = ["value", "value_hex", "expires", "ttl"];
-const OF_KEY: [&str; 9] = ["key", "key_hex", "rule", "value", "value_hex", "values", "elements", "expires", "ttl"];
+const OF_KEY: [&str; 10] =
+    ["key", "key_hex", "rule", "value", "value_hex", "values", "elements", "expires", "ttl", "lasting"];
 
 /// One line of a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -100,19 +101,22 @@ fn content(fields: &Fields<'_>, set_bytes_max: usize) -> Result<Content, String>
         return Err("exactly one of \"value\", \"value_hex\", \"values\" and \"elements\" is expected".to_owned());
     };
     let expiry = fields.expiry()?;
-    let can_expire = given != "elements" && matches!(rule, None | Some(Rule::Conflict | Rule::Latest));
+    let can_expire = given != "elements" && matches!(rule, None | Some(Rule::Conflict | Rule::Latest | Rule::Counter));
     if expiry != Expiry::Never && !can_expire {
-        return Err("only keys with the rule conflict or latest expire; remove \"expires\" or \"ttl\"".to_owned());
+        return Err(
+            "only keys with the rule conflict, latest or counter expire; remove \"expires\" or \"ttl\"".to_owned()
+        );
+    }
+    if fields.get("lasting").is_some() && (rule != Some(Rule::Counter) || expiry == Expiry::Never) {
+        return Err("only a counter that expires has \"lasting\"; remove it".to_owned());
     }
     match (given, rule) {
         ("elements", None | Some(Rule::Set)) => elements(fields, set_bytes_max),
         ("values", None | Some(Rule::Conflict)) => conflict(fields, expiry),
         ("value", Some(Rule::Counter)) => {
-            let text = fields.text("value")?.unwrap_or_default();
-            text.trim()
-                .parse()
-                .map(Content::Counter)
-                .map_err(|_| format!("a counter is a whole number from {} to {}", i64::MIN, i64::MAX))
+            let total = amount(&fields.text("value")?.unwrap_or_default())?;
+            let lasting = fields.text("lasting")?.as_deref().map(amount).transpose()?;
+            Ok(Content::Counter(super::Counter { total, expiry, lasting }))
         }
         ("value" | "value_hex", None | Some(Rule::Conflict | Rule::Latest | Rule::Max | Rule::Min)) => {
             Ok(Content::Values { rule, values: vec![value(fields, expiry)?], has_unset: false })
@@ -122,6 +126,10 @@ fn content(fields: &Fields<'_>, set_bytes_max: usize) -> Result<Content, String>
             Err(format!("a key with the rule {} has \"{expected}\", and not \"{given}\"", rule.map_or("", rule_name)))
         }
     }
+}
+
+fn amount(text: &str) -> Result<i64, String> {
+    text.trim().parse().map_err(|_| format!("a counter is a whole number from {} to {}", i64::MIN, i64::MAX))
 }
 
 fn value(fields: &Fields<'_>, expiry: Expiry) -> Result<Value, String> {

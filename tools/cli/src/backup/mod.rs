@@ -40,8 +40,39 @@ pub enum Content {
         /// Whether an unset of the key is in conflict with the values.
         has_unset: bool,
     },
-    Counter(i64),
+    Counter(Counter),
     Set(BTreeSet<Vec<u8>>),
+}
+
+/// The value of a counter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Counter {
+    pub total: i64,
+    /// The end of the last amount that expires.
+    pub expiry: Expiry,
+    /// The sum of the amounts that last, if there are such beside those that expire.
+    pub lasting: Option<i64>,
+}
+
+impl Counter {
+    /// Returns what is left of the counter at the time `now`.
+    fn at(self, now: u64) -> Option<Self> {
+        match self.expiry {
+            Expiry::At(at) if at <= now => self.lasting.map(Self::from),
+            Expiry::At(_) | Expiry::After(_) | Expiry::Never => Some(self),
+        }
+    }
+
+    /// Returns its value after all expiry.
+    fn in_the_end(self) -> Option<i64> {
+        if self.expiry == Expiry::Never { Some(self.total) } else { self.lasting }
+    }
+}
+
+impl From<i64> for Counter {
+    fn from(total: i64) -> Self {
+        Self { total, expiry: Expiry::Never, lasting: None }
+    }
 }
 
 /// One value of a key.
@@ -64,7 +95,11 @@ pub enum Expiry {
 impl Content {
     /// Whether the time to live of all values is over.
     fn is_over(&self, now: u64) -> bool {
-        matches!(self, Self::Values { values, .. } if values.iter().all(|value| value.is_over(now)))
+        match self {
+            Self::Values { values, .. } => values.iter().all(|value| value.is_over(now)),
+            Self::Counter(counter) => counter.at(now).is_none(),
+            Self::Set(_) => false,
+        }
     }
 
     /// Returns the merge rule, if it is known.

@@ -13,7 +13,7 @@ use super::held::{Held, HeldKey};
 use super::line::TTL_MAX_MS;
 use super::read::{Entry, File};
 use super::room::{self, ELEMENTS_MAX, HEAD, PER_ELEMENT, SET_HEAD, STAMP, Size};
-use super::{Content, Expiry, Mistakes, Value, rule_name};
+use super::{Content, Counter, Expiry, Mistakes, Value, rule_name};
 
 /// Two times of expiry count as equal if they differ by at most this many milliseconds. An export rounds them, and
 /// members know the age of a write only roughly.
@@ -45,7 +45,7 @@ pub struct Step<'a> {
 #[derive(Clone, Copy, Debug)]
 enum Op<'a> {
     Value(&'a Value),
-    Total(i64),
+    Total(i64, Expiry),
     Insert(&'a [u8]),
     Remove(&'a [u8]),
 }
@@ -112,6 +112,17 @@ pub fn plan<'a>(file: &'a File, held: &Held, info: &Info, now: u64) -> Result<Pl
     Ok(plan)
 }
 
+impl Expiry {
+    /// Returns the time to live of a write at the time `now`.
+    fn ttl_ms(self, now: u64) -> Option<u64> {
+        match self {
+            Self::After(ms) => Some(ms),
+            Self::At(at) => Some(at.saturating_sub(now).clamp(1, TTL_MAX_MS)),
+            Self::Never => None,
+        }
+    }
+}
+
 impl Value {
     pub(super) fn is_over(&self, now: u64) -> bool {
         matches!(self.expiry, Expiry::At(at) if at <= now)
@@ -141,9 +152,9 @@ impl Planner<'_> {
     fn ops<'a>(&self, entry: &'a Entry, present: Option<&HeldKey>) -> Result<Ops<'a>, String> {
         let (wanted, held) = (entry.content.rule(), present.and_then(|present| present.content.rule()));
         match (&entry.content, present.map(|present| &present.content)) {
-            (Content::Counter(total), Some(Content::Counter(now))) if total == now => Ok(Vec::new()),
-            (Content::Counter(total), None | Some(Content::Counter(_))) => Ok(vec![(0, Op::Total(*total))]),
-            (Content::Set(elements), None) => self.set(elements, None),
+            (Content::Counter(wanted), None) => self.counter(*wanted, None),
+(Content::Counter(wanted), Some(Content::Counter(present))) => self.counter(*wanted, Some(*present)),
+(Content::Set(elements), None) => self.set(elements, None),
             (Content::Set(elements), Some(Content::Set(now))) => self.set(elements, Some(now)),
             (Content::Values { values, .. }, None | Some(Content::Values { .. }))
                 if wanted.is_none() || held.is_none() || wanted == held =>
@@ -151,7 +162,7 @@ impl Planner<'_> {
                 self.values(&entry.content, values, present)
             }
             (_, Some(Content::Counter(_))) if wanted.is_none() => Err(
-                "has the rule counter in the cluster, which takes one whole number of 64 bits and no time to live; \
+                "has the rule counter in the cluster, which takes one whole number of 64 bits, and a time to live only with \"rule\"; \
                  change the line, or `bruit unset` the key first"
                     .to_owned(),
             ),
@@ -161,6 +172,33 @@ impl Planner<'_> {
                 wanted.map_or("no rule", rule_name),
             )),
         }
+    }
+
+    fn counter<'a>(&self, wanted: Counter, present: Option<Counter>) -> Result<Ops<'a>, String> {
+        let Some(wanted) = wanted.at(self.now) else { return Ok(Vec::new()) };
+        self.check_expiry(wanted.expiry)?;
+        let last = Op::Total(wanted.total, wanted.expiry);
+        let Some(present) = present else {
+            let lasting = wanted.lasting.map(|lasting| Op::Total(lasting, Expiry::Never));
+            return Ok(lasting.into_iter().chain([last]).enumerate().collect());
+        };
+        // One addition changes either the amount that lasts, or the one that expires.
+        let has_same_end = wanted.in_the_end() == present.in_the_end();
+        let is_reached = if wanted.expiry == Expiry::Never { present.expiry == Expiry::Never } else { has_same_end };
+        if !is_reached {
+            return Err(
+                "is a counter that expires otherwise in the cluster than in the file; `bruit unset` the key first"
+                    .to_owned(),
+            );
+        }
+        Ok(if wanted.total == present.total { Vec::new() } else { vec![(0, last)] })
+    }
+
+    fn check_expiry(&self, expiry: Expiry) -> Result<(), String> {
+        if matches!(expiry, Expiry::At(at) if at - self.now > TTL_MAX_MS + EXPIRY_TOLERANCE_MS) {
+            return Err("expires in more than 49 days; give an earlier time, or none".to_owned());
+        }
+        Ok(())
     }
 
     fn values<'a>(&self, content: &Content, values: &'a [Value], present: Option<&HeldKey>) -> Result<Ops<'a>, String> {
@@ -189,9 +227,7 @@ impl Planner<'_> {
                 let or = if value.bytes.len() + HEAD <= self.value_max() { ", or unset the key first" } else { "" };
                 return Err(format!("has a value of {} bytes, but {}{or}", value.bytes.len(), self.raise(needed)));
             }
-            if matches!(value.expiry, Expiry::At(at) if at - self.now > TTL_MAX_MS + EXPIRY_TOLERANCE_MS) {
-                return Err("expires in more than 49 days; give an earlier time, or none".to_owned());
-            }
+            self.check_expiry(value.expiry)?;
         }
         Ok(values.into_iter().map(Op::Value).enumerate().collect())
     }
@@ -229,7 +265,7 @@ impl Step<'_> {
 
     /// Whether this write would count twice if another agent made it too.
     pub const fn is_addition(&self) -> bool {
-        matches!(self.op, Op::Total(_))
+        matches!(self.op, Op::Total(..))
     }
 
     /// Returns the request for this write at the time `now`.
@@ -243,13 +279,12 @@ impl Step<'_> {
             Op::Value(value) => {
                 (set.value, set.value_hex) = payload_fields(value.bytes.clone());
                 set.beside = self.round > 0;
-                set.ttl_ms = match value.expiry {
-                    Expiry::After(ms) => Some(ms),
-                    Expiry::At(at) => Some(at.saturating_sub(now).clamp(1, TTL_MAX_MS)),
-                    Expiry::Never => None,
-                };
+                set.ttl_ms = value.expiry.ttl_ms(now);
             }
-            Op::Total(total) => set.total = Some(total),
+            Op::Total(total, expiry) => {
+                set.total = Some(total);
+                set.ttl_ms = expiry.ttl_ms(now);
+            }
             Op::Insert(element) => (set.insert, set.insert_hex) = payload_fields(element.to_vec()),
             Op::Remove(element) => (set.remove, set.remove_hex) = payload_fields(element.to_vec()),
         }

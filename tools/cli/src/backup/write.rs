@@ -67,7 +67,11 @@ fn in_order<S: Serializer>(fields: &[Field], serializer: S) -> Result<S::Ok, S::
 fn content(content: &Content) -> Vec<Field> {
     match content {
         // A string, because many programs round numbers of more than 53 bits.
-        Content::Counter(total) => vec![text("value", total)],
+        Content::Counter(counter) => {
+            let mut fields = value(&Value { bytes: counter.total.to_string().into_bytes(), expiry: counter.expiry });
+            fields.extend(counter.lasting.map(|lasting| text("lasting", lasting)));
+            fields
+        }
         Content::Set(elements) => {
             let element = |bytes: &Vec<u8>| match str::from_utf8(bytes) {
                 Ok(text) => Json::Text(text.to_owned()),

@@ -54,7 +54,8 @@ pub struct Args {
     /// attribute, it ends with the last of them
     #[arg(long, requires = "mine", conflicts_with = "durable")]
     bound: bool,
-    /// The time after which the value expires at all members [default: never]
+    /// The time after which the value expires at all members. With --add, the amounts of this agent that have a time to
+    /// live end together, this long after the last one [default: never]
     #[arg(long, value_name = "TIME")]
     ttl: Option<Time>,
     /// The class: urgent changes are forwarded at first receipt, normal ones are sent in gossip rounds, and bulk ones

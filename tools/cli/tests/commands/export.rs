@@ -117,6 +117,24 @@ fn a_time_to_live_goes_on_in_a_backup() {
 }
 
 #[test]
+fn a_counter_keeps_its_lasting_and_its_expiring_amounts() {
+    let (dir, other_dir) = (scratch("export-counters"), scratch("export-counters-again"));
+    let ([a], [b]) = (cluster(&dir), cluster(&other_dir));
+    for args in [&["window", "--add", "3", "--ttl", "1h"][..], &["both", "--add", "5"], &["both", "--add", "2", "--ttl", "1h"]] {
+        assert_eq!(a.ask(&[&["set"], args].concat()).code, 0);
+    }
+    let text = exported(&a).join("\n");
+    assert_eq!((imported(&b, &text), imported(&b, &text)), ([2, 0, 0, 0], [0, 0, 2, 0]));
+    let keys: Vec<Value> = exported(&b).iter().map(|line| serde_json::from_str(line).expect("JSON")).collect();
+    let parts = keys.iter().map(|key| (key["value"].as_str(), key["lasting"].as_str(), key["expires"].is_string()));
+    assert_eq!(parts.collect::<Vec<_>>(), [(Some("7"), Some("5"), true), (Some("3"), None, true)]);
+
+    let over = json!({"key": "old", "rule": "counter", "value": "9", "lasting": "4", "expires": "2001-01-01T00:00:00Z"});
+    assert_eq!(imported(&b, &over.to_string()), [1, 0, 0, 0]);
+    assert!(exported(&b).contains(&r#"{"key":"old","rule":"counter","value":"4"}"#.to_owned()));
+}
+
+#[test]
 fn an_agent_without_keys_replaces_no_backup_unasked() {
     let dir = scratch("export-empty");
     let a = Agent::start(&dir, "a", &[]);
@@ -193,7 +211,10 @@ fn a_mistake_in_any_line_writes_nothing() {
         (r#"{"key":"hits","value":"x"}"#, "line 2: `hits` has the rule counter in the cluster"),
         (r#"{"key":"k","rule":"sum","value":1}"#, "line 2: there is no such rule"),
         (r#"{"key":"k","rule":"counter","value":9223372036854775808}"#, "line 2: a counter is a whole number"),
-        (r#"{"key":"k","rule":"max","value":1,"ttl":"1s"}"#, "line 2: only keys with the rule conflict or latest"),
+        (
+            r#"{"key":"k","rule":"max","value":1,"ttl":"1s"}"#,
+            "line 2: only keys with the rule conflict, latest or counter",
+        ),
         (r#"{"key":"k","value":1,"expires":"2031-05-17 08:30:00"}"#, "line 2: \"expires\" is a time with its zone"),
         (
             r#"{"key":"k","value":1,"expires":"2020-05-17T08:30:00+99:99"}"#,

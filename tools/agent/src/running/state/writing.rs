@@ -22,7 +22,7 @@ use crate::running::clients::asker::Asker;
 use crate::running::convert;
 
 const TTL_ADVICE: &str =
-    "only keys with the merge rule conflict or latest expire; unset this key when its time is over";
+    "only counters and keys with the merge rule conflict or latest expire; unset this key when its time is over";
 /// The longest time to live of a shared key, in milliseconds: 49 days.
 const TTL_MAX_MS: u64 = u32::MAX as u64;
 
@@ -83,7 +83,8 @@ fn is_only_in_memory(replica: &Replica, kept: Option<Kept>, has_waited: bool) ->
 
 /// Returns the time to live of a write, if it replaces a value of a shared key.
 fn ttl_of_overwrite(replica: &Replica, asked: &asked::Set) -> Result<Option<Duration>, Failure> {
-    let (Some(ttl_ms), false) = (asked.ttl_ms, asked.mine || asked.beside) else { return Ok(None) };
+    let replaces_nothing = asked.mine || asked.beside || asked.add.is_some() || asked.total.is_some();
+    let (Some(ttl_ms), false) = (asked.ttl_ms, replaces_nothing) else { return Ok(None) };
     Ok(reading::holds_value(&replica.handle, &asked.key()?)?.then(|| Duration::from_millis(ttl_ms)))
 }
 
@@ -209,9 +210,8 @@ fn checked(replica: &Replica, asked: &asked::Set) -> Result<KeyWrite, Failure> {
         .advise("use --mine for an attribute of this agent"));
     }
     let ttl = asked.ttl_ms.map(Span::millis);
-    if ttl.is_some() && !matches!(op, KeyOp::Set(_) | KeyOp::SetBeside(_)) {
-        let kind = if matches!(op, KeyOp::Add(_) | KeyOp::BringTo(_)) { "a counter" } else { "a set" };
-        return Err(Failure::new(Code::Usage, format!("{kind} cannot have a time to live")).advise(TTL_ADVICE));
+    if ttl.is_some() && matches!(op, KeyOp::Insert(_) | KeyOp::Remove(_)) {
+        return Err(Failure::new(Code::Usage, "a set cannot have a time to live").advise(TTL_ADVICE));
     }
     let key = asked.key()?;
     if key.starts_with(b"bruit.") && !asked.imported {
@@ -234,7 +234,9 @@ fn refuse_if_ending(replica: &Replica) -> Result<(), Failure> {
 /// Explains why the node has refused a write. If it lacks room, says why no fold makes any.
 fn refused(replica: &Replica, error: CommandError, has_ttl: bool) -> Failure {
     match error {
-        CommandError::Refused(Refusal::OtherRule { rule }) if has_ttl && !rule.replaces() => {
+        CommandError::Refused(Refusal::OtherRule { rule })
+            if has_ttl && !rule.replaces() && rule != bruit::MergeRule::Counter =>
+        {
             let cause = format!("a key with the merge rule {} cannot have a time to live", rule.name());
             Failure::new(Code::Failed, cause).advise(TTL_ADVICE)
         }
