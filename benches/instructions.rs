@@ -320,7 +320,7 @@ fn minute() -> Box<Work> {
 
 /// The number of members that have written the shared key that is read.
 const WRITERS: usize = 500;
-/// The numbers of two merge rules in `docs/wire.md`.
+/// The numbers of two merge rules in `docs/spec/wire.md`.
 const RULE_COUNTER: u8 = 4;
 const RULE_SET: u8 = 5;
 

@@ -101,7 +101,7 @@
 //! - `sim-hooks`: what the crate `bruit-sim`, the simulator, needs to look into a node. Programs have no use for it.
 //!
 //! # Wire format and data folders
-//! `docs/wire.md` specifies the datagrams, and `docs/protocol.md` the behavior, for authors of a peer in another
+//! `docs/spec/wire.md` specifies the datagrams, and `docs/spec/protocol.md` the behavior, for authors of a peer in another
 //! language. With [`folder`], a node in your own event loop survives a restart.
 //!
 //! # Reading the source

@@ -14,7 +14,7 @@ use super::puppets::Puppet;
 const FIRST_PUPPET: usize = 1;
 /// The number of stamps that fill an entry under the default limits.
 const STAMPS_MAX: usize = 55;
-/// The generations of writer logs, from `docs/wire.md`.
+/// The generations of writer logs, from `docs/spec/wire.md`.
 const VALUES: u32 = 0xf8000;
 const TOTALS: u32 = 0xfa000;
 

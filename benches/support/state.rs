@@ -73,7 +73,7 @@ impl Cluster {
     }
 
     /// Lets the first `writers` peers contribute to the shared key 0. `rule` is the number of the merge rule, and
-    /// `content` the content of each contribution, as in `docs/wire.md`.
+    /// `content` the content of each contribution, as in `docs/spec/wire.md`.
     pub fn contribute(&mut self, writers: usize, rule: u8, content: &[u8]) {
         // The rest of the head is zero: no flags, no stamps and no clock.
         let value = [&[rule][..], &[0; 11], content].concat();

@@ -6,7 +6,7 @@
 //!
 //! Two nodes may differ permanently, for instance because one has room for fewer keys or forgets removals sooner. So as
 //! long as the comparisons with a peer do not end the difference, the wait before the next comparison doubles each time
-//! (rule R27 in `docs/development.md`).
+//! (rule R27 in `CONTRIBUTING.md`).
 //!
 //! Each peer has its own wait. While neither of the two fingerprints changes, another comparison would have the same
 //! result, unless datagrams were lost. So the wait then grows up to an hour. After either fingerprint has changed,

@@ -106,7 +106,7 @@ impl Context {
     }
 
     /// Queues an answer to the source address of a datagram, never to an address in its content (M4 in
-    /// `docs/development.md`).
+    /// `CONTRIBUTING.md`).
     pub(crate) fn answer(&mut self, sender: Sender, message: Message) -> Result<(), DropReason> {
         let queued = self.push_answer(Outgoing { to: sender.addr, receiver: sender.receiver(), message });
         if queued { Ok(()) } else { Err(DropReason::NoRoom) }

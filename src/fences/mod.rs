@@ -4,7 +4,7 @@
 //! A node periodically asks the voters to vote for its fence. After a member has died or left, the node asks them to
 //! vote for that member's release. A vote *counts* (is valid) for a fixed time from the sending of the request, so
 //! safety does not depend on network delays or process pauses. A voter never gives two opposite votes that could count
-//! at the same time. So a member's fence and its release never both have a majority. `docs/protocol.md` has the proof.
+//! at the same time. So a member's fence and its release never both have a majority. `docs/spec/protocol.md` has the proof.
 //!
 //! Only the votes of voters that have a *seat* count. They agree on that list by Paxos ([`Seating`]), because a mere count
 //! cannot tell a replaced voter from one that is cut off. A seat belongs to a data folder or to a process, never to a name.

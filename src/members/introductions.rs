@@ -18,7 +18,7 @@ impl Members {
     pub(crate) fn on_whois(&mut self, cx: &mut Context, sender: Sender, counter: u32) {
         let Some(slot) = sender.slot else { return };
         // A whois echoes the packet counter of the datagram that caused it. If that is not recent, the whois is stale
-        // or forged, and is ignored (rule R5 in `docs/development.md`).
+        // or forged, and is ignored (rule R5 in `CONTRIBUTING.md`).
         if (cx.last_packet_counter() as u32).wrapping_sub(counter) > 4_096 {
             cx.counters.late_answers += 1;
             return;

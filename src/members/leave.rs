@@ -1,7 +1,7 @@
 //! Ends memberships: this node leaves the cluster, or an operator removes a member.
 //!
 //! A leaving node sends a leave message (its *farewell*) to a few peers, until enough have acked it or three gossip
-//! intervals are over. Then it stops. The peers spread the update about its departure (M7 in `docs/development.md`).
+//! intervals are over. Then it stops. The peers spread the update about its departure (M7 in `CONTRIBUTING.md`).
 
 use arrayvec::ArrayVec;
 
@@ -151,7 +151,7 @@ impl Members {
         let Some(slot) = sender.slot else { return Err(DropReason::UnknownSender) };
         let member = self.table.get(slot);
         // The checksum has shown that the leave message comes from the known instance of the sender, and is meant for
-        // this instance of this node (rule R3 in `docs/development.md`). A leave message from another generation of the
+        // this instance of this node (rule R3 in `CONTRIBUTING.md`). A leave message from another generation of the
         // sender changes nothing, and is only acked.
         if raw.incarnation().generation() == member.incarnation.generation() && member.state != State::Left {
             let claim =

@@ -37,7 +37,7 @@
 //!
 //! The types exist in every build, but a key can only be made with the feature `seal`, and one for AES-256-GCM only
 //! with the feature `aes`. So only the ciphers depend on the features, not the code that uses them. `SECURITY.md` says
-//! what sealing protects from, and what it does not. `docs/wire.md` specifies the format of sealed datagrams.
+//! what sealing protects from, and what it does not. `docs/spec/wire.md` specifies the format of sealed datagrams.
 
 pub(crate) mod cipher;
 mod key;

@@ -3,7 +3,7 @@
 //!
 //! # The reset
 //! In a *reset* of the cluster's state, every member forgets the entries of others, and every owner sends its own
-//! entries again (rule R22 in `docs/development.md`). The logs of shared keys and durable attributes stay,
+//! entries again (rule R22 in `CONTRIBUTING.md`). The logs of shared keys and durable attributes stay,
 //! since most of their writers have gone.
 //!
 //! The command to reset travels as an urgent entry under a reserved key. Each member carries it out if it arrives

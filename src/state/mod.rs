@@ -4,7 +4,7 @@
 //!
 //! # Terms
 //! - *Log*: the entries that one generation of an owner has written. An entry is *held* if the store has it.
-//! - *Watermark*: the version up to which a log has no gap at this node (rule R8 in `docs/development.md`).
+//! - *Watermark*: the version up to which a log has no gap at this node (rule R8 in `CONTRIBUTING.md`).
 //! - *Floor*: the version up to which the tombstones of a log may have been garbage-collected.
 //! - *Ephemeral* entry: valid only while its owner is up. All other entries are *durable*, and belong to shared
 //!   keys. So do [durable attributes](shared::attributes).

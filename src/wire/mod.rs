@@ -1,4 +1,4 @@
-//! The few values of the wire format that programs see. `docs/wire.md` specifies the format.
+//! The few values of the wire format that programs see. `docs/spec/wire.md` specifies the format.
 
 // The wire format. A datagram has one header, sections of records and one checksum. Each datagram can be read without
 // any other.
@@ -15,7 +15,7 @@
 //
 // All numbers are little-endian, and nothing is aligned. All records of one kind have the same size, except for texts
 // and values of variable length. Bytes are read through `zerocopy` views: a slice of claims in a datagram *is* a
-// `&[RawClaim]`. `docs/wire.md` is the normative text. Compile-time assertions and tests with fixed bytes check that
+// `&[RawClaim]`. `docs/spec/wire.md` is the normative text. Compile-time assertions and tests with fixed bytes check that
 // the code has the layouts of that text.
 //
 // The order of checks is part of the format: length, magic, version, suite, flags, cluster, sender, receiver,

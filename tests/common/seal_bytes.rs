@@ -1,4 +1,4 @@
-//! Seals datagrams for tests, also those that no node would write. It follows section 9 of `docs/wire.md`, and uses the
+//! Seals datagrams for tests, also those that no node would write. It follows section 9 of `docs/spec/wire.md`, and uses the
 //! cipher directly: `Writer::seal` would refuse damaged sections.
 
 use aegis::aegis128l::Aegis128L;

@@ -1,4 +1,4 @@
-//! The content of the example datagrams in docs/wire.md, one datagram for each kind of section. The values are easy to
+//! The content of the example datagrams in docs/spec/wire.md, one datagram for each kind of section. The values are easy to
 //! recognize in hex.
 
 use bruit::internals::wire::{
@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::common::cast::{Actor, CAST};
 use crate::common::record::{Averaged, Heard, Member, Record, Tone, Written};
 
-/// Returns the records of the example datagram in docs/wire.md for a kind of section. There are usually two records if
+/// Returns the records of the example datagram in docs/spec/wire.md for a kind of section. There are usually two records if
 /// such a section can have several.
 pub fn records(kind: Kind) -> Vec<Record> {
     let [anna, berta, carla, dora, ..] = CAST;

@@ -1,4 +1,4 @@
-//! Checks that the example datagrams in docs/wire.md are exactly what this build writes and reads.
+//! Checks that the example datagrams in docs/spec/wire.md are exactly what this build writes and reads.
 //!
 //! The document has one example for each kind of section. The test writes the same datagrams, and explains their bytes
 //! with a second implementation of the format that does not use the library's views. Then it compares the text. With
@@ -21,7 +21,7 @@ use crate::common::cast::{CAST, LABEL};
 use crate::common::open::open;
 use crate::common::record::Record;
 
-/// An example in docs/wire.md. Some examples show a whole datagram, the others only its sections.
+/// An example in docs/spec/wire.md. Some examples show a whole datagram, the others only its sections.
 struct Golden {
     name: &'static str,
     envelope: Envelope,
@@ -40,7 +40,7 @@ impl Golden {
         written
     }
 
-    /// Returns the bytes that docs/wire.md shows for this example.
+    /// Returns the bytes that docs/spec/wire.md shows for this example.
     fn shown(&self) -> Vec<u8> {
         let datagram = self.datagram();
         if self.is_whole { datagram } else { datagram[HEADER..datagram.len() - CHECKSUM].to_vec() }
@@ -51,7 +51,7 @@ impl Golden {
         if self.is_whole { layout::explain(&self.shown(), seed) } else { layout::explain_sections(&self.shown()) }
     }
 
-    /// Returns the example as a whole datagram. If docs/wire.md shows only its sections, adds a header and a checksum.
+    /// Returns the example as a whole datagram. If docs/spec/wire.md shows only its sections, adds a header and a checksum.
     fn shown_whole(&self, shown: Vec<u8>) -> Vec<u8> {
         if self.is_whole {
             return shown;
@@ -63,7 +63,7 @@ impl Golden {
     }
 }
 
-/// Returns all examples of docs/wire.md.
+/// Returns all examples of docs/spec/wire.md.
 fn goldens() -> Vec<Golden> {
     let known = Envelope { introduces: false, membership: 0x5eed_f00d, state: 0xaaaa_bbbb, ..CAST[1].envelope(0x0102) };
     let unknown = Envelope { to: None, ..CAST[1].envelope(1) };
@@ -74,22 +74,22 @@ fn goldens() -> Vec<Golden> {
     datagrams.into_iter().chain(Kind::ALL.iter().map(section)).collect()
 }
 
-/// Returns the text of `docs/wire.md`. Updates its examples first if `BRUIT_BLESS` is set.
+/// Returns the text of `docs/spec/wire.md`. Updates its examples first if `BRUIT_BLESS` is set.
 fn document() -> &'static str {
     static TEXT: OnceLock<String> = OnceLock::new();
     TEXT.get_or_init(|| {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/wire.md");
-        let text = std::fs::read_to_string(&path).expect("docs/wire.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/spec/wire.md");
+        let text = std::fs::read_to_string(&path).expect("docs/spec/wire.md");
         if std::env::var_os("BRUIT_BLESS").is_none() {
             return text;
         }
         let text = blessed(text);
-        std::fs::write(&path, &text).expect("docs/wire.md to be writable");
+        std::fs::write(&path, &text).expect("docs/spec/wire.md to be writable");
         text
     })
 }
 
-/// Returns the text of `docs/wire.md` with its examples and sizes replaced by those of this build.
+/// Returns the text of `docs/spec/wire.md` with its examples and sizes replaced by those of this build.
 fn blessed(mut text: String) -> String {
     for golden in goldens() {
         let (name, fresh) = (golden.name, golden.explained());
@@ -150,7 +150,7 @@ fn documented_datagrams_decode_correctly() {
     }
 }
 
-/// Returns the hashes that docs/wire.md lists, so that authors of other implementations can compare theirs.
+/// Returns the hashes that docs/spec/wire.md lists, so that authors of other implementations can compare theirs.
 fn numbers() -> Vec<(String, u64)> {
     let [anna, berta, ..] = CAST;
     let cluster = ClusterKey::from_label(LABEL);
@@ -162,7 +162,7 @@ fn numbers() -> Vec<(String, u64)> {
     rows.push(("the same, high half of the counter 7".into(), seed(Some(anna.boot), 7)));
     rows.push(("the same, bound to nobody".into(), seed(None, 7)));
     rows.push(("seed, `berta` to nobody, counter below 2^32".into(), seed(None, 0)));
-    // Compute the fingerprint of a member as docs/wire.md describes it, without the library. It is a hash of 16 bytes:
+    // Compute the fingerprint of a member as docs/spec/wire.md describes it, without the library. It is a hash of 16 bytes:
     // the node id and the incarnation.
     let entry = [anna.id().as_u64().to_le_bytes(), Incarnation::new(2, 1).as_u64().to_le_bytes()].concat();
     rows.push(("fingerprint of `anna` at 2.1".into(), xxh3_64(&entry)));
@@ -172,7 +172,7 @@ fn numbers() -> Vec<(String, u64)> {
     rows
 }
 
-/// Returns the short hash (*mark*) of a number, by the formula in docs/wire.md.
+/// Returns the short hash (*mark*) of a number, by the formula in docs/spec/wire.md.
 fn mark(sum: u64, salt: u64) -> u64 {
     const P1: u64 = 0x9e37_79b1_85eb_ca87;
     const P2: u64 = 0xc2b2_ae3d_27d4_eb4f;
@@ -187,7 +187,7 @@ fn row((what, number): &(String, u64)) -> String {
 #[test]
 fn documented_hashes_are_correct() {
     for number in numbers() {
-        assert!(document().lines().any(|line| line == row(&number)), "docs/wire.md lacks this row: {}", row(&number));
+        assert!(document().lines().any(|line| line == row(&number)), "docs/spec/wire.md lacks this row: {}", row(&number));
     }
 }
 

@@ -338,7 +338,7 @@ fn rumors_need_a_sequence_number() {
     assert_eq!(open(&envelope.seal(&records, MIN_MAX_DATAGRAM).0), Err(DropReason::BadRecord));
 }
 
-/// Returns the state page of the example in docs/wire.md after a change.
+/// Returns the state page of the example in docs/spec/wire.md after a change.
 fn page(change: impl FnOnce(&mut StateHead, &mut Vec<Written>)) -> Vec<Record> {
     let Some(Record::StatePage { mut head, mut entries }) = golden::records(Kind::StatePage).pop() else {
         panic!("one page")

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Functions for the tests on real engines. docs/development.md says how to run a test, and how to write one.
+# Functions for the tests on real engines. CONTRIBUTING.md says how to run a test, and how to write one.
 #
 # A test sources this file and calls `isolate`, which starts the test again inside its namespaces. So the lines before
 # that call run twice, and those after it only inside.

@@ -1,5 +1,5 @@
 //! Tests failure detection. Nodes detect a dead member quickly, and do not declare a live one dead, even if their own
-//! event loop is late. See the rules R19 and R23 and the fault M1 in `docs/development.md`.
+//! event loop is late. See the rules R19 and R23 and the fault M1 in `CONTRIBUTING.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

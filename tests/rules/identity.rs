@@ -1,5 +1,5 @@
 //! Tests that nodes keep members apart correctly when members restart, move to other addresses or send late datagrams.
-//! See the rules R1 to R4, R6 and R7 in `docs/development.md`.
+//! See the rules R1 to R4, R6 and R7 in `CONTRIBUTING.md`.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

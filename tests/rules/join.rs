@@ -1,5 +1,5 @@
 //! Tests how nodes join: with late answers, with dead seeds, and when all nodes start at the same time. Also tests when
-//! a new member becomes visible. See the rules R5, R11 and R30 in `docs/development.md`.
+//! a new member becomes visible. See the rules R5, R11 and R30 in `CONTRIBUTING.md`.
 
 use std::cell::Cell;
 use std::net::SocketAddr;

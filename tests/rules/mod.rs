@@ -1,4 +1,4 @@
-//! Tests of the rules in `docs/development.md`, with real nodes on a simulated network. Comments refer to the rules and
+//! Tests of the rules in `CONTRIBUTING.md`, with real nodes on a simulated network. Comments refer to the rules and
 //! faults by their numbers in this document, such as R3 or M8.
 //!
 //! All randomness comes from a seed, which each panic prints. A test first asserts that the situation occurred at all

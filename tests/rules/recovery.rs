@@ -1,5 +1,5 @@
 //! Tests how a cluster recovers after partitions, after members were wrongly declared dead, and after all nodes
-//! restarted. See the rules R14 to R18 and the faults M8 and M13 in `docs/development.md`.
+//! restarted. See the rules R14 to R18 and the faults M8 and M13 in `CONTRIBUTING.md`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

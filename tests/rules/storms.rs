@@ -1,5 +1,5 @@
 //! Tests that many nodes can join at the same time, even if none of them is a member yet. With the library memberlist,
-//! the last ones wait for a minute (fault M10 in `docs/development.md`).
+//! the last ones wait for a minute (fault M10 in `CONTRIBUTING.md`).
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! Plays each scenario in `tests/scenarios` with several seeds. `docs/simulator.md` says how to write one.
+//! Plays each scenario in `tests/scenarios` with several seeds. `tools/sim/GUIDE.md` says how to write one.
 //!
 //! ```text
 //! > seeds 1..9

@@ -1,4 +1,4 @@
-//! Checks that the sealed datagrams in docs/wire.md are what this build writes and reads.
+//! Checks that the sealed datagrams in docs/spec/wire.md are what this build writes and reads.
 
 use bruit::internals::wire::{Datagram, MIN_MAX_DATAGRAM, Sections, Writer};
 use bruit::seal::{Key, Salt};
@@ -24,7 +24,7 @@ fn hex(bytes: &[u8]) -> String {
 
 #[test]
 fn the_documented_datagrams_are_what_is_written() {
-    let document = include_str!("../../docs/wire.md");
+    let document = include_str!("../../docs/spec/wire.md");
     let examples: Vec<&str> = document.split("```sealed\n").skip(1).collect();
     assert_eq!(examples.len(), KEYS.len());
     for (key, example) in KEYS.into_iter().zip(examples) {

@@ -1,4 +1,4 @@
-//! Tests that a changed bit in memory stops the node, and reaches no other one (R20 in `docs/development.md`). Two nodes run without a network
+//! Tests that a changed bit in memory stops the node, and reaches no other one (R20 in `CONTRIBUTING.md`). Two nodes run without a network
 //! between them, and one bit is flipped at a time.
 
 use bruit::internals::extensions::state_fetch::{StateFetch, StateRange};

@@ -48,7 +48,7 @@ fn links_lead_somewhere() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut pages = Vec::new();
     super::files(root, "md", &mut pages);
-    // The template of `docs/experiments.md` has the links of that page.
+    // The template of `docs/spec/experiments.md` has the links of that page.
     pages.retain(|path| !(path.starts_with(root.join("tools")) && path.ends_with("experiments.md")));
     let (mut checked, mut broken) = (0, Vec::new());
     for path in &pages {

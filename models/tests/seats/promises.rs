@@ -1,4 +1,4 @@
-//! The properties on which the proof in `docs/protocol.md` rests.
+//! The properties on which the proof in `docs/spec/protocol.md` rests.
 
 use stateright::Property;
 

@@ -1,7 +1,7 @@
 //! Remembers the *former* members: those that are not in the member table, with the last that is known of each.
 //!
 //! - A *forgotten* member has left the table after `down_retention`, or to make room. A claim about it is outdated unless
-//!   it has a higher incarnation (rule R14 in `docs/development.md`). Its address gets hellos for ever (rule R17), so the
+//!   it has a higher incarnation (rule R14 in `CONTRIBUTING.md`). Its address gets hellos for ever (rule R17), so the
 //!   two sides of a long partition find each other even after each has forgotten the other.
 //! - A *recalled* member is listed in the snapshot from which this node was restored. It may well be up, so no claim about
 //!   it is outdated. It is forgotten if [the search](crate::members::join::recall) gives it up.

@@ -1,7 +1,7 @@
 //! Sends pings for other members: the indirect probes of SWIM.
 //!
 //! If the target acks the ping, this node sends an ack to the member that requested the ping. Otherwise it sends a
-//! nack, early enough to arrive while that member still waits (M1 in `docs/development.md`).
+//! nack, early enough to arrive while that member still waits (M1 in `CONTRIBUTING.md`).
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 

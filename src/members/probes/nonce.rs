@@ -1,5 +1,5 @@
 //! Encodes and decodes the nonces of pings. An ack repeats the nonce of its ping, and the nonce contains the index of
-//! the probe or relay to which the ping belongs (rule R5 in `docs/development.md`).
+//! the probe or relay to which the ping belongs (rule R5 in `CONTRIBUTING.md`).
 //!
 //! ```text
 //!  probe:  sequence (23 bits) | index (6 bits)  | phase (2 bits: 0, 1, 2 direct pings, 3 through helpers) | 0

@@ -1,5 +1,5 @@
 //! Tries to reach dead members, forgotten members and seeds, in turn. The attempts never end, so that partitions heal
-//! (rule R17 in `docs/development.md`). Their rate is low and does not depend on the size of the cluster.
+//! (rule R17 in `CONTRIBUTING.md`). Their rate is low and does not depend on the size of the cluster.
 //!
 //! The members that have just died or left also get *greetings*: hellos to their addresses, with backoff. Such a member
 //! may restart with itself as its only seed. It then founds an empty cluster, which must not pass for the real one.

@@ -220,7 +220,7 @@ impl Members {
         cx.arm(Timer::Suspicion(record), (suspicion.since + wait).max(now));
     }
 
-    /// Returns the number of accusers that are alive. Others do not count (rule R19 in `docs/development.md`).
+    /// Returns the number of accusers that are alive. Others do not count (rule R19 in `CONTRIBUTING.md`).
     fn live_accuser_count(&self, cx: &Context, slot: MemberSlot) -> u32 {
         let is_alive = |tag: &&u32| {
             **tag == cx.me.id.tag()
@@ -387,7 +387,7 @@ impl Members {
     }
 
     /// Handles a claim about this node itself. The claim never overwrites this node's own entry (rule R4 in
-    /// `docs/development.md`). If necessary, this node refutes the claim. If the claim came with a profile, `instance`
+    /// `CONTRIBUTING.md`). If necessary, this node refutes the claim. If the claim came with a profile, `instance`
     /// contains the boot id and the address in that profile.
     pub(super) fn on_claim_about_self(
         &mut self,

@@ -103,7 +103,7 @@ impl Members {
     }
 
     /// Counts and reports a node that was refused as a member, because the table is full and no member that is down
-    /// could be evicted (rule R28 in `docs/development.md`).
+    /// could be evicted (rule R28 in `CONTRIBUTING.md`).
     pub(crate) fn refuse_member(&mut self, cx: &mut Context, refused: NodeId, capacity: Capacity) {
         cx.counters.members_refused += 1;
         let table = &self.table;

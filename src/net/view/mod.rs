@@ -219,7 +219,7 @@ impl fmt::Debug for View {
 /// whose views have the same id compute the same owners.
 ///
 /// The id covers neither shared keys nor suspicions, which come and go at each member by itself. So members that skip
-/// suspects may disagree in spite of equal ids. Ids have no order. `docs/protocol.md` specifies them.
+/// suspects may disagree in spite of equal ids. Ids have no order. `docs/spec/protocol.md` specifies them.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ViewId(u64);
 

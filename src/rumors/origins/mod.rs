@@ -1,5 +1,5 @@
 //! The table of origins: the nodes that publish rumors. Each instance (process) of a node has its own entry, because it
-//! numbers its rumors from 1 again (rule R9 in `docs/development.md`).
+//! numbers its rumors from 1 again (rule R9 in `CONTRIBUTING.md`).
 
 mod marks;
 mod requests;

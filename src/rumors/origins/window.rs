@@ -1,5 +1,5 @@
 //! The receive window of one origin: a watermark, and a sliding bitmap for the sequence numbers above it. The watermark
-//! never skips a number that is still missing (rule R8 in `docs/development.md`).
+//! never skips a number that is still missing (rule R8 in `CONTRIBUTING.md`).
 
 use crate::bounded::{OriginSlot, boxed_slice};
 

@@ -1,4 +1,4 @@
-//! The ciphers that can seal datagrams. `docs/wire.md` specifies how they are used.
+//! The ciphers that can seal datagrams. `docs/spec/wire.md` specifies how they are used.
 
 #[cfg(feature = "seal")]
 pub(super) mod aegis;

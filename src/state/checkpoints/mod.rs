@@ -2,7 +2,7 @@
 //!
 //! A sum cannot be taken apart again, so only those [totals](crate::state::shared) are added up that nobody can change any
 //! more. If both sides of a partition fold nevertheless, one checkpoint wins whole, and they are never added. Values and sets
-//! are not copied: their logs stay while they have content. `models/` checks the rules, and `docs/protocol.md` specifies them.
+//! are not copied: their logs stay while they have content. `models/` checks the rules, and `docs/spec/protocol.md` specifies them.
 //!
 //! # Terms
 //! - *Fold*: the compaction of the logs whose writers have ended. One member, the *leader*, makes it.

@@ -187,7 +187,7 @@ impl States {
         self.drop_for_good(cx, slot);
     }
 
-    /// Checks one entry for memory errors (rule R20 in `docs/development.md`). Called periodically.
+    /// Checks one entry for memory errors (rule R20 in `CONTRIBUTING.md`). Called periodically.
     pub(crate) fn scrub_state(&mut self, cx: &mut Context, members: &Members) {
         let now = cx.now();
         Returns::report_due(self, cx);
@@ -225,7 +225,7 @@ fn lifetime(store: &Store, cx: &Context, slot: EntrySlot, entry: &Entry) -> Opti
 
 /// Whether an entry follows a gap that will probably never be filled: the owner is not up or its zone is
 /// unreachable, and the log is not being fetched. Such an entry cannot be forwarded, because a page must have all
-/// entries in its range (rule R13 in `docs/development.md`). If a member has the whole log, a comparison brings the entry
+/// entries in its range (rule R13 in `CONTRIBUTING.md`). If a member has the whole log, a comparison brings the entry
 /// back.
 ///
 /// In a writer log this applies even while the writer is up. The entry is held back but is part of the fingerprint,

@@ -159,7 +159,7 @@ impl States {
     }
 
     /// Writes the next entry of a log of this node. A refused write does not use up a version, so the versions have no
-    /// gaps (rule R8 in `docs/development.md`).
+    /// gaps (rule R8 in `CONTRIBUTING.md`).
     pub(crate) fn append(
         &mut self,
         cx: &mut Context,

@@ -354,7 +354,7 @@ impl States {
         let (Some(slot), Phase::Joined) = (sender.slot, cx.phase()) else { return };
         // If a member asks for writes that this node has never made, another process has written in this node's name,
         // and the member has at least one of its entries. Entries of the next generation replace them (rule R9 in
-        // `docs/development.md`).
+        // `CONTRIBUTING.md`).
         if let Some(range) = fetch.ranges().filter(|range| is_unwritten(&self.store, members, cx.me.id, range)).last() {
             self.requests.raise_above = Some(range.life);
         }

@@ -28,7 +28,7 @@ use crate::wire::{StateBuckets, StateWant};
 /// [`Event::Diverged`] is emitted each time that this many comparisons in succession have brought nothing new.
 const REPORT_AFTER: u32 = 5;
 /// The wait before the next comparison doubles after each comparison that has brought nothing new, but at most this
-/// many times (rule R27 in `docs/development.md`).
+/// many times (rule R27 in `CONTRIBUTING.md`).
 const DOUBLINGS_MAX: u32 = 6;
 
 /// After this many waits in succession without an answer, the comparison ends, and the next ping that finds a
@@ -36,7 +36,7 @@ const DOUBLINGS_MAX: u32 = 6;
 /// succession get none in 3 of 10,000 cases.
 const TIMEOUTS_MAX: u8 = 8;
 /// After this many listings of the peer in succession that bring this node no new entry, the comparison ends. The
-/// reason may be that the peer has no room for the pages that this node sends (rule R27 in `docs/development.md`).
+/// reason may be that the peer has no room for the pages that this node sends (rule R27 in `CONTRIBUTING.md`).
 const FRUITLESS_LISTINGS_MAX: u8 = 8;
 /// If more comparisons than this with a peer have not removed the difference, each further one ends after a single
 /// listing.

@@ -374,7 +374,7 @@ impl States {
 
     /// Writes a page with all entries of a log after the version `base` and up to `upto`, as far as there is room.
     /// Returns how far the page reaches, or `None` if not even one entry fits. Checks once more that each entry is what
-    /// its owner wrote (rule R20 in `docs/development.md`). `at_base` is the slot of the entry with the version `base`, if
+    /// its owner wrote (rule R20 in `CONTRIBUTING.md`). `at_base` is the slot of the entry with the version `base`, if
     /// the caller knows it.
     pub(crate) fn write_state_page(
         &mut self,

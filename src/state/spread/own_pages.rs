@@ -19,7 +19,7 @@ use crate::wire::{Draft, StateHead, WholePage};
 impl States {
     /// Handles a page of this node's present generation. If it has other writes than this node has made, another process
     /// with the same name has made them, and no member remembered that when this node joined. This node then takes a
-    /// higher generation and writes its entries again (rules R1 and R9 in `docs/development.md`).
+    /// higher generation and writes its entries again (rules R1 and R9 in `CONTRIBUTING.md`).
     pub(super) fn on_own_generation(
         &mut self,
         cx: &mut Context,

@@ -93,7 +93,7 @@ enum EntryResult {
 
 impl States {
     /// Applies a page. The watermark of the log advances only if no version before the page is missing (rule R10 in
-    /// `docs/development.md`).
+    /// `CONTRIBUTING.md`).
     pub(crate) fn on_state_page(
         &mut self,
         cx: &mut Context,
@@ -228,7 +228,7 @@ impl States {
 
     /// Applies a page of a log that has gaps: versions that are missing here, although later ones are held or are in
     /// this page. The entries of the page are valid in spite of the gaps, but the watermark advances only over versions
-    /// without a gap (rule R8 in `docs/development.md`). This node needs the entries of the sender after `needed`
+    /// without a gap (rule R8 in `CONTRIBUTING.md`). This node needs the entries of the sender after `needed`
     /// and up to `known`.
     fn apply_page_with_gaps(
         &mut self,
@@ -529,7 +529,7 @@ pub(super) fn is_own_present_log(cx: &Context, members: &Members, owner: NodeId,
 type ReusedVersions = ArrayVec<u64, { u8::MAX as usize }>;
 
 /// Drops the entries up to the floor of a page that are held here and missing from it (rules R13 and R14 in
-/// `docs/development.md`). If the log has gaps, only marks them, because a gap may have a later write of the same key. Adds
+/// `CONTRIBUTING.md`). If the log has gaps, only marks them, because a gap may have a later write of the same key. Adds
 /// to `reused_versions` each version under which the page has a different entry that has to replace the held one.
 fn apply_removals(
     states: &mut States,

@@ -287,7 +287,7 @@ impl Store {
 
     /// Returns how far the entries of a log after the version `base` and up to `upto` fit into `room` bytes. No version
     /// in this range may be missing here, because receivers drop the entries that a page does not have (rule R13 in
-    /// `docs/development.md`). `at_base` is the slot of the entry with the version `base`, if the caller knows it.
+    /// `CONTRIBUTING.md`). `at_base` is the slot of the entry with the version `base`, if the caller knows it.
     pub(crate) fn page_extent(
         &self,
         now: Instant,

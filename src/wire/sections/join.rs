@@ -69,7 +69,7 @@ pub struct Hello {
     pub incarnation: Incarnation,
     /// The time in milliseconds for which the sender has been running. If two processes have the same name, and both or
     /// neither are members, the one with the higher number keeps the name. A member that knows that it writes to
-    /// such a process sends its rank instead, as `docs/protocol.md` describes.
+    /// such a process sends its rank instead, as `docs/spec/protocol.md` describes.
     pub uptime_ms: u64,
     /// Whether the sender is already a member. Members send hellos to find the other part of a partitioned cluster, or
     /// to ask whether the table of another member has room for them.

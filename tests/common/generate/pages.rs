@@ -1,4 +1,4 @@
-//! Generates pages of the logs that hold shared keys, in the formats of `docs/wire.md`, and the sections of folds and
+//! Generates pages of the logs that hold shared keys, in the formats of `docs/spec/wire.md`, and the sections of folds and
 //! surveys about them. Their checks are valid. Logs, keys and versions come from small sets, so that the entries often
 //! concern each other.
 

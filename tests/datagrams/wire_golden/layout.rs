@@ -1,4 +1,4 @@
-//! A second implementation of the wire format for tests. It follows the description in docs/wire.md, and divides a
+//! A second implementation of the wire format for tests. It follows the description in docs/spec/wire.md, and divides a
 //! datagram into named fields without using the library.
 
 use core::fmt::Write;

@@ -122,7 +122,7 @@ fn table(doc: &Info, paint: Paint) -> String {
     ];
     for (name, usage) in doc.limits.0.iter().map(|(name, usage)| (name.as_str(), usage)).chain(clients) {
         // Highlight a limit if at least 80 % of it is used. The node itself warns at the same share (rule R28 in
-        // docs/development.md).
+        // CONTRIBUTING.md).
         let style = if u64::from(usage.used) * 10 >= u64::from(usage.max) * 8 { DOUBTFUL } else { PLAIN };
         limits.row([name.into(), Cell::new(style, usage.used.to_string()), usage.max.to_string().into()]);
     }

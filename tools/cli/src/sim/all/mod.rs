@@ -1,4 +1,4 @@
-//! `bruit sim all`: runs all experiments that docs/experiments.md describes, and writes that document.
+//! `bruit sim all`: runs all experiments that docs/spec/experiments.md describes, and writes that document.
 //!
 //! The text comes from a template, and all of bruit's figures in it come from the experiments that this command runs.
 //! The text also makes statements about these figures, which the command checks against the results. It writes nothing
@@ -26,7 +26,7 @@ use template::Parts;
 const DOCUMENT: &str = "experiments.md";
 const PICTURES: &str = "experiments";
 
-/// Run all experiments of docs/experiments.md, and write that document with its plots; takes some minutes
+/// Run all experiments of docs/spec/experiments.md, and write that document with its plots; takes some minutes
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Writes experiments.md and experiments/*.svg into the folder. With --only, the other sections are not \

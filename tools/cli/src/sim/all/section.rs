@@ -1,4 +1,4 @@
-//! Collects the results of the experiments that belong to one section of `docs/experiments.md`.
+//! Collects the results of the experiments that belong to one section of `docs/spec/experiments.md`.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::sim::document::Object;
 
-/// One section of `docs/experiments.md` while its experiments run. It collects the texts, plots and checks that the
+/// One section of `docs/spec/experiments.md` while its experiments run. It collects the texts, plots and checks that the
 /// template of the section needs.
 #[derive(Debug)]
 pub struct Section {
@@ -24,7 +24,7 @@ pub struct Section {
 }
 
 impl Section {
-    /// Creates a section of `docs/experiments.md` without results. All of its experiments will use `seed`.
+    /// Creates a section of `docs/spec/experiments.md` without results. All of its experiments will use `seed`.
     pub fn new(seed: u64) -> Self {
         let (commands, documents) = (Vec::new(), Vec::new());
         let (values, claims, pictures) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());

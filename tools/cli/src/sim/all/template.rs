@@ -1,4 +1,4 @@
-//! Fills the results of the experiments into the text of `docs/experiments.md`.
+//! Fills the results of the experiments into the text of `docs/spec/experiments.md`.
 //!
 //! In the template, `{{name}}` is replaced by a result. `{{holds name}}` follows a statement that must be checked, and
 //! is removed if the statement is true. If a statement is false or has not been checked, its section is not written.
@@ -36,7 +36,7 @@ pub struct Parts<'a> {
     pub sections: Vec<(&'a str, &'a str)>,
 }
 
-/// Returns the template of `docs/experiments.md`, split into its sections.
+/// Returns the template of `docs/spec/experiments.md`, split into its sections.
 pub fn template() -> Parts<'static> {
     parts(TEMPLATE)
 }
@@ -126,12 +126,12 @@ mod tests {
 
     #[test]
     fn committed_document_matches_the_template() {
-        let mut rest = include_str!("../../../../../docs/experiments.md");
+        let mut rest = include_str!("../../../../../docs/spec/experiments.md");
         for piece in TEMPLATE.split("{{") {
             let words = piece.split_once("}}").map_or(piece, |(_, words)| words);
             let at = rest.find(words);
             let at = at.unwrap_or_else(|| {
-                panic!("write docs/experiments.md again with `bruit sim all --out docs`: it lacks {words:?}")
+                panic!("write docs/spec/experiments.md again with `bruit sim all --out docs/spec`: it lacks {words:?}")
             });
             rest = &rest[at + words.len()..];
         }

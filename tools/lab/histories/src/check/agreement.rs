@@ -2,7 +2,7 @@
 //!
 //! No running process may still be joining or leaving. Only a process whose name belongs to another member may go on
 //! trying to join. All members that can exchange datagrams must list the same processes as up, with the same
-//! incarnations and attributes (rule R11 in `docs/development.md`). They must also have the same fingerprints of members,
+//! incarnations and attributes (rule R11 in `CONTRIBUTING.md`). They must also have the same fingerprints of members,
 //! rumors and replicated state.
 //!
 //! The result is valid only if the member table of each node has room for all members, because a node with a smaller

@@ -1,4 +1,4 @@
-//! Checks that a node's record of itself changes only if the node itself changes it (rule R4 in `docs/development.md`). If
+//! Checks that a node's record of itself changes only if the node itself changes it (rule R4 in `CONTRIBUTING.md`). If
 //! another member claims something false about the node, the node refutes the claim with a higher incarnation.
 
 use core::net::SocketAddr;

@@ -55,7 +55,7 @@ impl Feed {
         let binding = Binding { cluster, sender: sender.boot(), receiver: Some(receiver.boot()), counter_high: 0 };
         let mut by_loop = vec![Vec::new(); loops];
         for id in (0..publishers).map(|nth| NodeId::from_name(&format!("publisher-{nth}"))) {
-            // As docs/wire.md says: the ids from that of the receiver on are divided into equal parts.
+            // As docs/spec/wire.md says: the ids from that of the receiver on are divided into equal parts.
             let distance = id.as_u64().wrapping_sub(receiver.id().as_u64());
             by_loop[((u128::from(distance) * loops as u128) >> 64) as usize].push((id, 0));
         }

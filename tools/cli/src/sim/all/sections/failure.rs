@@ -1,4 +1,4 @@
-//! Fills the sections of `docs/experiments.md` about crashes, and about living members that are declared dead.
+//! Fills the sections of `docs/spec/experiments.md` about crashes, and about living members that are declared dead.
 
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::three_digits;

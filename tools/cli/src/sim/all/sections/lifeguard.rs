@@ -1,4 +1,4 @@
-//! Fills the section of `docs/experiments.md` about Lifeguard's experiment, in which some members are blocked (they
+//! Fills the section of `docs/spec/experiments.md` about Lifeguard's experiment, in which some members are blocked (they
 //! stop responding) now and then.
 
 use bruit::Span;

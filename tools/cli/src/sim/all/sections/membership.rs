@@ -1,4 +1,4 @@
-//! Fills the sections of `docs/experiments.md` about clusters in which many members join or return.
+//! Fills the sections of `docs/spec/experiments.md` about clusters in which many members join or return.
 
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::three_digits;

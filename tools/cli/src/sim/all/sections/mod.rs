@@ -1,4 +1,4 @@
-//! The sections of `docs/experiments.md`. Each file here runs the experiments of one subject, fills their results into
+//! The sections of `docs/spec/experiments.md`. Each file here runs the experiments of one subject, fills their results into
 //! the text, and checks the statements in the text.
 
 mod aggregate;
@@ -17,10 +17,10 @@ use bruit_sim::experiment::Distribution;
 use super::section::Section;
 use crate::sim::rows::{millis, size, time};
 
-/// A function that runs the experiments of one section of `docs/experiments.md`.
+/// A function that runs the experiments of one section of `docs/spec/experiments.md`.
 pub type FillSection = fn(&mut Section) -> Result<(), Failure>;
 
-/// All sections of `docs/experiments.md` in their order, each with its name and the function that runs its experiments.
+/// All sections of `docs/spec/experiments.md` in their order, each with its name and the function that runs its experiments.
 pub const SECTIONS: [(&str, FillSection); 11] = [
     ("spread", spread::fill),
     ("mongering", mongering::fill),

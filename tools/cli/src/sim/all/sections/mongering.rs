@@ -1,4 +1,4 @@
-//! Fills the section of `docs/experiments.md` about rumor mongering, where nodes stop forwarding a rumor after a while.
+//! Fills the section of `docs/spec/experiments.md` about rumor mongering, where nodes stop forwarding a rumor after a while.
 
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::three_digits;

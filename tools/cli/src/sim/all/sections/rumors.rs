@@ -1,4 +1,4 @@
-//! Fills the section of `docs/experiments.md` about rumors.
+//! Fills the section of `docs/spec/experiments.md` about rumors.
 
 use bruit::Class;
 use bruit_agent::config::Setting;

@@ -1,4 +1,4 @@
-//! Fills the section of `docs/experiments.md` about the spread of one update.
+//! Fills the section of `docs/spec/experiments.md` about the spread of one update.
 
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output::three_digits;

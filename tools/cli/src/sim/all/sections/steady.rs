@@ -1,4 +1,4 @@
-//! Fills the section of `docs/experiments.md` about a cluster in which nothing happens.
+//! Fills the section of `docs/spec/experiments.md` about a cluster in which nothing happens.
 
 use std::time::Duration;
 

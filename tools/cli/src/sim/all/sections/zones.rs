@@ -1,4 +1,4 @@
-//! Fills the section of `docs/experiments.md` about clusters in several zones.
+//! Fills the section of `docs/spec/experiments.md` about clusters in several zones.
 
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::three_digits;

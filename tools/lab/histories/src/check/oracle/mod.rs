@@ -2,7 +2,7 @@
 //!
 //! It knows nothing of how nodes store and spread keys. It reads values as a program does, whenever the store of a node
 //! has changed. From these values it learns which writes have reached a process, and which ones an operation has seen.
-//! "Invariants" in `docs/development.md` lists what it demands.
+//! "Invariants" in `CONTRIBUTING.md` lists what it demands.
 
 mod accidents;
 mod ledger;

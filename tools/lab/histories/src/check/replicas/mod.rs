@@ -3,7 +3,7 @@
 //!
 //! The check keeps a reference model with each write that a node has accepted. Members that can exchange datagrams must hold
 //! the values of that model, and the same entries. The check compares the entries themselves, because an error in a node
-//! could leave entries out of its fingerprint (rule R12 in `docs/development.md`).
+//! could leave entries out of its fingerprint (rule R12 in `CONTRIBUTING.md`).
 //!
 //! If some member has no room for another key, a member may lack writes, but not those that it says it has received (rule R8).
 
