@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bruit::net::{Builder, Delivery, Handle, Incoming, Shutdown, Subscription, View};
+use bruit::net::{Builder, CommandError, Delivery, Handle, Incoming, Shutdown, Subscription, View, Worker};
 use bruit::owners::Shards;
 use bruit::seal::Key;
 use bruit::testing::Network;
@@ -16,6 +16,12 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 fn view_with(node: &Handle, condition: impl Fn(&View) -> bool) -> View {
     let mut views = node.views();
     std::iter::from_fn(|| views.next_within(TIMEOUT)).find(condition).expect("the condition is met in time")
+}
+
+/// Counts a request, and returns whether to serve it. Never waits.
+fn admit(worker: &mut Worker) -> Result<bool, CommandError> {
+    worker.add_with_ttl("requests", 1, Duration::from_secs(60))?;
+    Ok(worker.view().get("config/shed").is_none_or(|flag| flag != "on"))
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -45,6 +51,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     a.add("hits", 2)?;
     b.add("hits", 3)?;
     b.insert("blocked", "10.0.0.9")?;
+    assert!(admit(&mut a.worker()?)?);
 
     assert_eq!(b.wait_held(1.0, TIMEOUT)?.coverage.held, 2);
     let view = view_with(&a, |view| view.get("blocked").is_some() && view.get("hits").is_some_and(|hits| hits == "5"));
