@@ -161,7 +161,7 @@ static void read_too_late(void) {
     CHECK(heard[1] == 1 && missed[1] == 1);
 }
 
-/* All nodes name the same owners, in the order that docs/owners.md specifies. */
+/* All nodes name the same owners, in the order that docs/spec/owners.md specifies. */
 static void find_owners(void) {
     uint64_t ids[BRUIT_OWNERS_MAX];
     size_t count;

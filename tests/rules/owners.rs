@@ -18,7 +18,7 @@ fn owners<'a>(key: &str, members: &Members<'a>, n: usize) -> Vec<&'a str> {
     choose(key, candidates, &mut vec![Owner::default(); n]).iter().map(|owner| members[owner.index()].0).collect()
 }
 
-/// The score, as `docs/owners.md` specifies it.
+/// The score, as `docs/spec/owners.md` specifies it.
 fn score(key: &[u8], name: &str) -> u64 {
     let mut x = xxh3_64(key).wrapping_add(xxh3_64(name.as_bytes()));
     for (shift, factor) in [(30, 0xbf58476d1ce4e5b9), (27, 0x94d049bb133111eb), (31, 1)] {
@@ -47,7 +47,7 @@ fn ids(set: usize, members: usize) -> Vec<NodeId> {
 #[test]
 fn owners_and_shards_are_as_documented() {
     let members = [("a", "eu"), ("b", "eu"), ("c", "eu"), ("d", "us"), ("e", "us")];
-    let documented = |row: String| assert!(include_str!("../../docs/owners.md").contains(&row), "{row}");
+    let documented = |row: String| assert!(include_str!("../../docs/spec/owners.md").contains(&row), "{row}");
     let mut shards = Shards::new(12);
     for key in ["", "user:42", "a"] {
         documented(format!("| `\"{key}\"` | {} | {} |", owners(key, &members, 5).join(" "), shards.of(key)));
