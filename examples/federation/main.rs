@@ -4,7 +4,7 @@
 //! cargo run --example federation
 //! ```
 //!
-//! `member.rs` has the part to copy, and `docs/tuning.md` the design and its limits. This file runs all members on a
+//! `member.rs` has the part to copy, and `README.md` beside it the design and its limits. This file runs all members on a
 //! network in memory. On real hosts, pass `Member::start` two builders with a port and seeds each.
 
 mod member;

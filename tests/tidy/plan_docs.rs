@@ -1,8 +1,8 @@
-//! Checks the tables in `docs/planner.md`: computes them again, and compares them with the text.
+//! Checks the tables in `tools/sim/GUIDE.md`: computes them again, and compares them with the text.
 
 use bruit_sim::plan::{Mode, Model, Rounds, Scenario};
 
-const PAGE: &str = include_str!("../../docs/planner.md");
+const PAGE: &str = include_str!("../../tools/sim/GUIDE.md");
 
 fn push(nodes: u32, fanout: u32, loss: f64) -> Rounds {
     let scenario = Scenario { nodes, mode: Mode::Push, fanout, loss, dead: 0.0 };
@@ -10,7 +10,11 @@ fn push(nodes: u32, fanout: u32, loss: f64) -> Rounds {
 }
 
 fn assert_in_page(rows: &[String]) {
-    assert!(rows.iter().all(|row| PAGE.contains(row)), "docs/planner.md shall have these rows:\n{}", rows.join("\n"));
+    assert!(
+        rows.iter().all(|row| PAGE.contains(row)),
+        "tools/sim/GUIDE.md shall have these rows:\n{}",
+        rows.join("\n")
+    );
 }
 
 #[test]

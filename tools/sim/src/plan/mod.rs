@@ -20,7 +20,7 @@
 //! ```
 //!
 //! No node uses these results to decide anything, so floating-point numbers do no harm, although their rounding can
-//! differ between machines. `docs/planner.md` describes the method.
+//! differ between machines. `tools/sim/GUIDE.md` describes the method.
 //!
 //! To read the code, begin with `model`, `one_round`, `lattice`, `rounds`. Event time, in which each node calls others
 //! at its own moment, follows in `event_model`, `early_rates`, `head_start`, `curve`, `event`. The detection of

@@ -15,7 +15,7 @@
 //!
 //! Two formulas that are often quoted are wrong. For fanout f and N nodes, `(1 - f/N)^(f·k)` is given as the uninformed
 //! share after k rounds, but counts the calls of only f nodes per round. `log_f N` is given as the number of rounds,
-//! but assumes that every call finds an uninformed node. `docs/planner.md` shows by how much. For push with fanout 1
+//! but assumes that every call finds an uninformed node. `tools/sim/GUIDE.md` shows by how much. For push with fanout 1
 //! the mean agrees with Pittel (SIAM J. Appl. Math. 47, 1987), for push-pull with Karp, Schindelhauer, Shenker and
 //! Vöcking (FOCS 2000).
 
