@@ -2,7 +2,6 @@
 //! pointer is null or valid, a string ends with a zero byte, and a buffer has the size that comes with it.
 
 use std::ffi::{CStr, c_char, c_void};
-use std::fmt;
 use std::net::SocketAddr;
 
 use engine::Class;
@@ -10,6 +9,7 @@ use libc::{sockaddr, sockaddr_storage, socklen_t};
 use socket2::SockAddr;
 
 use crate::failure::{bruit_status, fail};
+use crate::room::Room;
 use bruit_status::BRUIT_INVALID;
 
 /// Returns a reference to the value behind a pointer. Fails if the pointer is null; `what` names the value in the
@@ -113,49 +113,4 @@ pub(crate) unsafe fn finish(mut room: Room, len: *mut usize) -> Result<(), bruit
     room.end();
     let (needed, size) = (full + 1, room.size);
     Err(fail(bruit_status::BRUIT_TOO_SMALL, format_args!("the value needs a buffer of {needed} bytes, not {size}")))
-}
-
-/// A buffer of the caller, to which bytes are appended. Bytes that do not fit are cut off. [`Room::end`] adds a zero
-/// byte.
-pub(crate) struct Room {
-    at: *mut u8,
-    size: usize,
-    /// The number of bytes that were appended, including those that did not fit.
-    len: usize,
-}
-
-impl Room {
-    /// Takes a buffer of `size` bytes, or null. The buffer must be valid as long as the `Room` is used.
-    pub(crate) const unsafe fn new(at: *mut c_void, size: usize) -> Self {
-        Self { at: at.cast(), size: if at.is_null() { 0 } else { size }, len: 0 }
-    }
-
-    /// Appends bytes. Those that do not fit are only counted.
-    pub(crate) fn put(&mut self, bytes: &[u8]) {
-        // One byte is for the zero at the end.
-        let fits = self.size.saturating_sub(self.len + 1).min(bytes.len());
-        if fits > 0 {
-            // SAFETY: `new` was promised a buffer of `size` bytes, and `len + fits` is below that. The caller provides
-            // the buffer only for the results of this call, so `bytes` does not overlap it.
-            unsafe { std::ptr::copy_nonoverlapping(bytes.as_ptr(), self.at.add(self.len), fits) };
-        }
-        self.len += bytes.len();
-    }
-
-    /// Ends the text with a zero byte. Returns the number of bytes that were appended, including those that did not
-    /// fit.
-    pub(crate) fn end(&mut self) -> usize {
-        if self.size > 0 {
-            // SAFETY: the position is below `size`.
-            unsafe { self.at.add(self.len.min(self.size - 1)).write(0) };
-        }
-        self.len
-    }
-}
-
-impl fmt::Write for Room {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.put(text.as_bytes());
-        Ok(())
-    }
 }

@@ -10,9 +10,8 @@ use engine::{Config, FastSuspicion, Limits, Params, Profile};
 use crate::arguments::optional_text;
 use crate::failure::{bruit_status, fail};
 use crate::keys::sealing;
-use crate::tags::pairs;
-use crate::voters::declared;
 use bruit_status::BRUIT_INVALID;
+use engine::Voters;
 
 /// The default of `bruit_config::fence_ttl_ms`.
 const FENCE_TTL_MS: u32 = 10_000;
@@ -176,4 +175,17 @@ fn address(what: &str, text: &str) -> Result<SocketAddr, bruit_status> {
     text.parse().map_err(|_| {
         fail(BRUIT_INVALID, format_args!("{what}: {text:?} is no IP address with a port, such as 10.0.0.7:4100"))
     })
+}
+
+/// Returns `count` voters with the tag in `tag`, which may be empty. `None` if `count` is 0.
+pub(crate) fn declared(count: u32, tag: &str) -> Result<Option<Voters>, bruit_status> {
+    let Some(voters) = Voters::new(count) else { return Ok(None) };
+    Ok(Some(pairs(tag)?.into_iter().fold(voters, |voters, (key, value)| voters.with_tag(key, value))))
+}
+
+/// Returns the tags in a text.
+pub(crate) fn pairs(text: &str) -> Result<Vec<(&str, &str)>, bruit_status> {
+    let lines = text.lines().filter(|line| !line.is_empty());
+    let pair = |line: &'_ str| fail(BRUIT_INVALID, format_args!("the tag {line:?} is not of the form KEY=VALUE"));
+    lines.map(|line| line.split_once('=').ok_or_else(|| pair(line))).collect()
 }

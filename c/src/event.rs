@@ -7,7 +7,7 @@ use engine::net::{Change, Delivery, Incoming};
 use engine::wire::State;
 use engine::{Event, KEY_MAX, MemberRef, MemberView, NAME_MAX, NodeId, Notice, StateRef, Topic};
 
-use crate::arguments::Room;
+use crate::room::Room;
 
 /// The size of bruit_event.name and bruit_member.name, with the zero byte at the end.
 pub const BRUIT_NAME_SIZE: usize = 72;

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use engine::Refusal;
 use engine::net::CommandError;
 
-use crate::arguments::Room;
+use crate::room::Room;
 
 /// The result of a call. Everything but BRUIT_OK means that the call has not done what it is for.
 #[repr(C)]

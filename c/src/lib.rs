@@ -16,6 +16,7 @@ mod keys;
 mod node;
 mod owners;
 mod questions;
+mod room;
 mod sans_io;
 mod shared_keys;
 mod storage;

@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 use engine::net::{Builder, CommandError, Delivery, Handle, Incoming, Readiness, Shutdown};
 use engine::{Class, Order, Phase, Refusal, Topic};
 
-use crate::arguments::{Room, bytes, class, optional_text, store, text, value};
+use crate::arguments::{bytes, class, optional_text, store, text, value};
 use crate::config::{bruit_config, settings};
 use crate::event::{bruit_event, bruit_member};
 use crate::failure::{bruit_status, caught, fail, not_done, refused, status};
 use crate::keys::with_default_key;
+use crate::room::Room;
 use bruit_status::{BRUIT_ENDED, BRUIT_INTERRUPTED, BRUIT_INVALID, BRUIT_SYSTEM, BRUIT_TIMEOUT};
 
 /// How urgently a message spreads.

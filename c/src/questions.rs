@@ -8,10 +8,11 @@ use std::time::Duration;
 use engine::net::{Answers, Asked, Questions};
 use engine::{Name, QUESTION_PAYLOAD_MAX, Question, QuestionError, QuestionEvent, QuestionId, Topic, Unanswered};
 
-use crate::arguments::{Room, bytes, optional_text, store, text, value, value_mut};
+use crate::arguments::{bytes, optional_text, store, text, value, value_mut};
 use crate::event::{BRUIT_NAME_SIZE, array};
 use crate::failure::{bruit_status, caught, fail, status};
 use crate::node::{bruit_node, duration};
+use crate::room::Room;
 use crate::sans_io::{bruit_core, with};
 use bruit_question_kind::{BRUIT_ANSWERED, BRUIT_ASKED, BRUIT_MESSAGE};
 use bruit_status::{BRUIT_BUSY, BRUIT_ENDED, BRUIT_INVALID, BRUIT_NO_ANSWER, BRUIT_REFUSED, BRUIT_TIMEOUT};

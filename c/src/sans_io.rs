@@ -7,11 +7,12 @@ use engine::{BootId, ConfigError, Event, Identity, Instant, Node, Order, Publica
 use libc::{sockaddr, sockaddr_storage, socklen_t};
 use socket2::SockAddr;
 
-use crate::arguments::{Room, address, bytes, class, optional_text, store, text, value, value_mut};
+use crate::arguments::{address, bytes, class, optional_text, store, text, value, value_mut};
 use crate::config::{bruit_config, settings};
 use crate::event::{bruit_event, bruit_member};
 use crate::failure::{bruit_status, caught, fail, refused, status};
 use crate::keys::with_default_key;
+use crate::room::Room;
 use bruit_status::{BRUIT_BUG, BRUIT_INVALID, BRUIT_TIMEOUT};
 
 /// The maximum length of a datagram in bytes. Receive into a buffer with one byte more, so that a datagram that is too

@@ -6,11 +6,13 @@ use std::fmt::Write;
 use engine::net::Merged;
 use engine::{Class, MergeRule, Node, SharedOp, SharedValue, SharedWrite};
 
-use crate::arguments::{Room, bytes, finish, optional_text, text, value};
+use crate::arguments::{bytes, finish, optional_text, text, value};
 use crate::failure::{bruit_status, fail, not_done, refused, status};
 use crate::node::bruit_node;
+use crate::room::Room;
 use crate::sans_io::{bruit_core, with};
 use bruit_status::{BRUIT_CONFLICT, BRUIT_INVALID, BRUIT_NOT_FOUND};
+use engine::Span;
 
 /// The operation that a write applies to a shared key.
 #[repr(C)]
@@ -173,8 +175,8 @@ pub unsafe extern "C" fn bruit_write_with_ttl(
     })
 }
 
-fn time_to_live(ms: u32) -> Option<bruit::Span> {
-    (ms > 0).then(|| bruit::Span::millis(ms.into()))
+fn time_to_live(ms: u32) -> Option<Span> {
+    (ms > 0).then(|| Span::millis(ms.into()))
 }
 
 /// Stores the value of a shared key with a zero byte at the end, and its length without that byte. If the length is not

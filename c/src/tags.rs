@@ -6,18 +6,13 @@ use std::ffi::{c_char, c_void};
 use engine::net::SetTagsError;
 use engine::{MemberView, NodeId};
 
-use crate::arguments::{Room, finish, optional_text, value};
+use crate::arguments::{finish, optional_text, value};
+use crate::config::pairs;
 use crate::failure::{bruit_status, fail, not_done, status};
 use crate::node::bruit_node;
+use crate::room::Room;
 use crate::sans_io::{bruit_core, with};
 use bruit_status::{BRUIT_INVALID, BRUIT_NOT_FOUND};
-
-/// Returns the tags in a text.
-pub(crate) fn pairs(text: &str) -> Result<Vec<(&str, &str)>, bruit_status> {
-    let lines = text.lines().filter(|line| !line.is_empty());
-    let pair = |line: &'_ str| fail(BRUIT_INVALID, format_args!("the tag {line:?} is not of the form KEY=VALUE"));
-    lines.map(|line| line.split_once('=').ok_or_else(|| pair(line))).collect()
-}
 
 /// Writes the value of one tag of a member, or the text with all of its tags.
 fn put(member: &MemberView<'_>, key: Option<&str>, room: &mut Room) -> Result<(), bruit_status> {

@@ -6,17 +6,11 @@ use engine::internals::net::SetVotersError;
 use engine::{NodeId, Voters};
 
 use crate::arguments::{optional_text, text, value};
+use crate::config::declared;
 use crate::failure::{bruit_status, caught, fail, not_done, refused, status};
 use crate::node::bruit_node;
 use crate::sans_io::{bruit_core, with};
-use crate::tags::pairs;
 use bruit_status::{BRUIT_INVALID, BRUIT_TIMEOUT};
-
-/// Returns `count` voters with the tag in `tag`, which may be empty. `None` if `count` is 0.
-pub(crate) fn declared(count: u32, tag: &str) -> Result<Option<Voters>, bruit_status> {
-    let Some(voters) = Voters::new(count) else { return Ok(None) };
-    Ok(Some(pairs(tag)?.into_iter().fold(voters, |voters, (key, value)| voters.with_tag(key, value))))
-}
 
 /// Like [`declared`], but refuses 0.
 fn at_least_one(count: u32, tag: Option<&str>) -> Result<Voters, bruit_status> {

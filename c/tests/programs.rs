@@ -7,6 +7,8 @@
 mod arguments;
 #[path = "../src/failure.rs"]
 mod failure;
+#[path = "../src/room.rs"]
+mod room;
 
 use std::ffi::CStr;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Keeps the snapshots of a node in two files that are replaced in turn. `docs/data-folder.md` specifies them.
+//! Keeps the snapshots of a node in two files that are replaced in turn. `docs/spec/data-folder.md` specifies them.
 //!
 //! This module chooses, checks and writes the files. The I/O is behind the trait [`Disk`], so the simulator runs the
 //! same code as a real node. With the feature `net`, `Builder::data_dir` does all of this on a thread of its own.

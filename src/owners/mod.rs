@@ -2,7 +2,7 @@
 //!
 //! The owners are a pure function of the key and the candidates. It needs no message, and gives the same answer
 //! wherever the candidates are the same, in any order. Members learn of a change at different times, so **two members
-//! can own a key for a moment**. `docs/owners.md` says what to do about that, and specifies the function.
+//! can own a key for a moment**. `docs/spec/owners.md` says what to do about that, and specifies the function.
 //!
 //! Most programs ask their node: `View::owners` with the feature `net`, or [`Node::owners`](crate::Node::owners). This
 //! module also works without one:

@@ -77,6 +77,19 @@ closed_enum! {
     }
 }
 
+impl SealDrop {
+    /// Says what the counter of this reason counts.
+    #[cfg(feature = "metrics")]
+    pub(crate) const fn meaning(self) -> &'static str {
+        match self {
+            Self::Forged => "Datagrams that failed authentication.",
+            Self::Replayed => "Authentic datagrams that were dropped as possible replays.",
+            Self::UnknownKey => "Datagrams that were encrypted with a key that the node lacks.",
+            Self::Unsealed => "Datagrams that were dropped because they were not encrypted.",
+        }
+    }
+}
+
 /// The number of datagrams dropped for each [`SealDrop`].
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

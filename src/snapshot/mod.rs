@@ -1,4 +1,4 @@
-//! The records of a snapshot. `docs/data-folder.md` specifies them, and every later version must read them.
+//! The records of a snapshot. `docs/spec/data-folder.md` specifies them, and every later version must read them.
 //!
 //! ```text
 //!  0  kind u8       1  length of the body u32       5  body

@@ -17,7 +17,7 @@ use crate::state::chores::{Chore, Chores};
 use crate::state::keys::write::{NewEntry, Room};
 use crate::state::repair::missing_versions::Gaps;
 use crate::state::spread::gossip::Gossip;
-use crate::state::store::{Budget, LogKind, Stop, Store, Tour};
+use crate::state::store::{Budget, LogKind, LogPass, Stop, Store};
 use crate::types::{Class, NodeId, Refusal, Span};
 use crate::wire::{KEY_MAX, Nature};
 
@@ -109,7 +109,7 @@ impl States {
     fn forget_other_owners(&mut self, cx: &mut Context, members: &Members, command_log: Option<LogSlot>) {
         let now = cx.now();
         cx.counters.state_resets += 1;
-        self.resets.forgetting = Some((Tour::default(), command_log));
+        self.resets.forgetting = Some((LogPass::default(), command_log));
         self.jobs.wake(cx);
         // Send this node's entries again only when the command should have reached all members. A member that received
         // the command later would forget the entries that it had just received.
@@ -121,14 +121,14 @@ impl States {
 #[derive(Debug, Default)]
 pub(crate) struct Resets {
     /// With the log of the command, which stays for now.
-    forgetting: Option<(Tour, Option<LogSlot>)>,
-    resending: Option<Tour>,
+    forgetting: Option<(LogPass, Option<LogSlot>)>,
+    resending: Option<LogPass>,
 }
 
 impl Resets {
     /// Begins to forget the log with the command to reset, and to send this node's own entries again.
     pub fn on_timer(&mut self) {
-        self.resending = Some(Tour::default());
+        self.resending = Some(LogPass::default());
     }
 
     /// Takes a step.
@@ -143,15 +143,15 @@ impl Resets {
         let me = cx.me.id;
         // No other member could restore the entries of this node.
         let is_own = |store: &Store, log| store.log(log).owner == me;
-        if let Some((tour, command_log)) = &mut self.forgetting {
-            let has_ended = tour.for_each_log(store, budget, |log| {
+        if let Some((pass, command_log)) = &mut self.forgetting {
+            let has_ended = pass.for_each_log(store, budget, |log| {
                 if store.log(log).id().kind() == LogKind::Named && !is_own(store, log) && Some(log) != *command_log {
                     chores.add(log, Chore::Forget, 0);
                 }
             });
             self.forgetting.take_if(|_| has_ended);
         }
-        while let Some(stop) = self.resending.as_mut().and_then(|tour| tour.next(store, budget)) {
+        while let Some(stop) = self.resending.as_mut().and_then(|pass| pass.next(store, budget)) {
             let Stop::Log(log) = stop else { return self.resending = None };
             budget.spend(Budget::SEARCH);
             if is_own(store, log) {

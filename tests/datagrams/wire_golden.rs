@@ -187,7 +187,11 @@ fn row((what, number): &(String, u64)) -> String {
 #[test]
 fn documented_hashes_are_correct() {
     for number in numbers() {
-        assert!(document().lines().any(|line| line == row(&number)), "docs/spec/wire.md lacks this row: {}", row(&number));
+        assert!(
+            document().lines().any(|line| line == row(&number)),
+            "docs/spec/wire.md lacks this row: {}",
+            row(&number)
+        );
     }
 }
 

@@ -108,7 +108,7 @@ fn many_additions_become_few_writes_and_outlive_their_worker() {
     network.resume("a");
     until("they count", || sum(&a, "n") == 20_000);
     let key = a.shared(b"n").expect("ready").expect("it exists");
-    assert_eq!(key.contributions[0].stamp.version, 2, "one write after the header of the log");
+    assert_eq!(key.contributions[0].stamp.version, 1, "it is the first write");
     // Workers that have finished give their places back.
     (0..300).for_each(|_| drop(a.worker().expect("room")));
 }

@@ -6,7 +6,7 @@ use bruit_sim::{Death, HostId};
 use super::folds::{KEYS, add, add_and_restart, checkpoints, dropped, heal, restart, small, small_stores};
 use super::shared::{all_see, op};
 use super::support::{Cluster, converged};
-use crate::common::clusters::{busy, run_until_ready,  start_with_folders};
+use crate::common::clusters::{busy, run_until_ready, start_with_folders};
 
 fn add_for(world: &mut Cluster, host: HostId, key: &str, amount: i64, seconds: u64) {
     world.write_shared_with_ttl(host, &op(key, SharedOp::Add(amount)), Span::secs(seconds)).expect("there is room");

@@ -1,4 +1,4 @@
-//! Checks the imports of the library: no circles at any level, and only those between folders that the map permits.
+//! Checks the imports: no circles at any level of any crate, and in the library only those between folders that the map permits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -74,8 +74,9 @@ impl Module {
     }
 }
 
-fn library() -> Library {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+/// Reads the modules of the crate in a folder.
+fn library(folder: &str) -> Library {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let modules =
         rust_files().into_iter().filter(|(path, _)| !path.ends_with("tests.rs")).filter_map(|(path, text)| {
             let path = path.strip_prefix(&root).ok()?.with_extension("");
@@ -127,8 +128,11 @@ fn circles(mut left: Uses) -> Uses {
 
 #[test]
 fn no_modules_use_each_other_in_a_circle() {
-    let found = circles(uses(&library()));
-    assert!(found.is_empty(), "these modules use each other in a circle: {found:?}");
+    let tools = ["agent", "cli", "sim", "lab", "lab/histories"].map(|tool| format!("tools/{tool}/src"));
+    for folder in ["src", "c/src", "tokio/src"].into_iter().chain(tools.iter().map(String::as_str)) {
+        let found = circles(uses(&library(folder)));
+        assert!(found.is_empty(), "these modules of {folder} use each other in a circle: {found:?}");
+    }
 }
 
 #[test]
@@ -147,7 +151,7 @@ fn a_circle_through_a_reexport_is_found() {
 fn folders_use_what_the_map_permits() {
     let map = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md")).expect("UTF-8");
     let map = map.split("\n## ").find(|section| section.starts_with("Map")).expect("the section with the map");
-    let library = library();
+    let library = library("src");
     let uses = uses(&library);
     let mut above = BTreeSet::new();
     for row in map.lines().filter_map(|line| line.strip_prefix("| `src/")) {

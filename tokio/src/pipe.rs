@@ -2,7 +2,7 @@
 //!
 //! Only the handle reads from the pipe, since it must check the queues again afterwards. A task that finds the queues
 //! empty clears the readiness that tokio has cached. Tokio keeps it if an event has come since the task began to look, so
-//! no wake-up is lost. `models/loom` checks this with loom.
+//! no wake-up is lost. `tests/loom` checks this with loom.
 
 use std::io;
 use std::os::fd::AsFd;

@@ -187,7 +187,7 @@ impl Handle {
         let incoming = match kind {
             0 => inner.events.try_take().inspect(|_| self.0.viewer.note_change()).map(Incoming::Event),
             1 => inner.notices.try_take().map(Incoming::Notice),
-            2 => inner.changes.try_take().map(Incoming::Change),
+            2 => inner.changes.try_take().inspect(|_| self.0.viewer.note_change()).map(Incoming::Change),
             _ => inner.rumors().try_read(spare).map(Incoming::Delivery),
         }?;
         inner.turn.store((kind + 1) % KINDS, Relaxed);

@@ -217,7 +217,7 @@ impl Handle {
     /// change goes to only one of them.
     #[must_use]
     pub fn next_change(&self, timeout: Duration) -> Option<Change> {
-        take_within(&self.0.changes, timeout).ok()
+        take_within(&self.0.changes, timeout).ok().inspect(|_| self.0.viewer.note_change())
     }
 }
 

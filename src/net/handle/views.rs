@@ -19,9 +19,9 @@ use crate::types::{Class, MergeRule, Refusal};
 impl Handle {
     /// Returns the usable members with their tags and attributes, and the shared keys, as one consistent value.
     ///
-    /// This copies nothing, and takes no lock. The view shows the program's writes so far, the [events](Handle::next) that it
+    /// This copies nothing, and takes no lock. The view shows the program's writes so far, the [events and changes](Handle::next) that it
     /// has read, and the keys that have arrived before its last rumor, question or answer. A thread of its own builds the views,
-    /// so the first call after a write or an event may wait a moment, and up to a second if the event loop hangs.
+    /// so the first call after a write, an event or a change may wait a moment, and up to a second if the event loop hangs.
     /// [`Worker::view`](super::Worker::view) never waits.
     #[must_use]
     pub fn view(&self) -> View {

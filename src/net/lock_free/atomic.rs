@@ -1,4 +1,4 @@
-//! The atomics and thread calls of the code that loom checks. `models/loom` replaces this module.
+//! The atomics and thread calls of the code that loom checks. `tests/loom` replaces this module.
 
 pub(crate) use core::hint::spin_loop;
 pub(crate) use core::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, fence};

@@ -1,4 +1,4 @@
-//! Lock-free data structures, which know nothing of the protocol. `models/loom` checks them with loom.
+//! Lock-free data structures, which know nothing of the protocol. `tests/loom` checks them with loom.
 
 pub(crate) mod atomic;
 pub(crate) mod on_demand;

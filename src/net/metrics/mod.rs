@@ -19,8 +19,11 @@ use prometheus_client::registry::Unit;
 use super::handle::{Handle, Links};
 use super::values::{Info, Ranges, Stats, Zone};
 use crate::config::{SeenVoters, Standing};
+use crate::measure::{Counters, Refused};
 use crate::net::lock::Lock;
+use crate::net::system::counters::IoCounters;
 use crate::rumors::LinkStats;
+use crate::seal::SealDrop;
 use crate::types::{Class, Phase};
 use format::{Out, classic, open_metrics};
 
@@ -29,7 +32,7 @@ pub const JOINED_HELP: &str = "Whether the node is a member of a cluster.";
 /// If the event loop has not run for this long, a collection skips all calls that would wait for it.
 pub const SLOW_AFTER: Duration = Duration::from_millis(500);
 
-/// The metrics of a node, which `docs/monitoring.md` lists. This is a [`Collector`] for the crate `prometheus-client`, and
+/// The metrics of a node, which `docs/metrics.md` lists. This is a [`Collector`] for the crate `prometheus-client`, and
 /// [`Metrics::text`] serves other registries. It needs no thread, and does not keep the node alive.
 ///
 /// Each collection reads the present values. It waits for the event loop, usually for less than a millisecond. If the loop
@@ -129,8 +132,6 @@ impl Scrape<'_> {
         let memory = info.memory_bytes as u64;
         let help = "The memory that the node allocated at its start.";
         out.gauge("bruit_allocated", help, Some(&Unit::Bytes), memory)?;
-        let help = "Always 0: all members speak one version of the protocol.";
-        out.gauge("bruit_older_members", help, None, 0)?;
         let waits = u64::from(self.fold_waits);
         out.gauge("bruit_fold_waits", "Whether a fold of the shared keys waits for a member.", None, waits)?;
         let stranded = u64::from(self.handle.stranded().is_some());
@@ -255,19 +256,16 @@ impl Scrape<'_> {
         out.counters("bruit_messages_received", "Messages received, by kind.", None, "kind", received)?;
         let sent = stats.sent.iter().map(|(kind, n)| (kind.name(), *n));
         out.counters("bruit_messages_sent", "Messages sent, by kind.", None, "kind", sent)?;
-        for (name, n) in &stats.counters {
-            let words = name.replace('_', " ");
+        let seal = SealDrop::ALL.iter().map(|reason| reason.meaning());
+        let comments = Counters::COMMENTS.iter().copied().chain(seal).chain(Refused::COMMENTS.iter().copied());
+        for ((name, n), help) in stats.counters.iter().zip(comments.map(help_from)) {
             match name.strip_prefix("bytes_") {
-                Some(way) => {
-                    let help = format!("Bytes of UDP payload {way}.");
-                    out.counter(&format!("bruit_{way}"), &help, Some(&Unit::Bytes), *n)?;
-                }
-                None => out.counter(&format!("bruit_{name}"), &format!("Counted by the node: {words}."), None, *n)?,
+                Some(way) => out.counter(&format!("bruit_{way}"), &help, Some(&Unit::Bytes), *n)?,
+                None => out.counter(&format!("bruit_{name}"), &help, None, *n)?,
             }
         }
-        for (name, n) in &stats.io {
-            let help = format!("Counted by the event loop: {}.", name.replace('_', " "));
-            out.counter(&format!("bruit_loop_{name}"), &help, None, *n)?;
+        for ((name, n), comment) in stats.io.iter().zip(IoCounters::COMMENTS) {
+            out.counter(&format!("bruit_loop_{name}"), &help_from(comment), None, *n)?;
         }
         Ok(())
     }
@@ -298,6 +296,15 @@ impl Scrape<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the first sentence of a doc comment, without the markup of its links.
+fn help_from(comment: &str) -> String {
+    let first = comment.trim().split_inclusive(". ").next().unwrap_or_default().trim_end();
+    let mut parts = first.split("](");
+    let before = parts.next().into_iter();
+    let after_links = parts.map(|part| part.split_once(')').map_or(part, |(_target, rest)| rest));
+    before.chain(after_links).flat_map(|part| part.split(['[', ']'])).collect()
 }
 
 fn histogram(encoder: &mut MetricEncoder<'_>, ranges: &Ranges) -> fmt::Result {

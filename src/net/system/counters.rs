@@ -2,16 +2,20 @@
 //! only the event loop changes.
 
 macro_rules! counters {
-    ($($(#[$doc:meta])* $name:ident,)*) => {
+    ($($(#[doc = $doc:literal])* $name:ident,)*) => {
         /// Everything the event loop counts since its start.
         #[derive(Clone, Debug, Default)]
         pub(crate) struct IoCounters {
-            $($(#[$doc])* pub $name: u64,)*
+            $($(#[doc = $doc])* pub $name: u64,)*
         }
 
         impl IoCounters {
             /// The names of the counters, in a fixed order.
             pub(crate) const NAMES: &'static [&'static str] = &[$(stringify!($name),)*];
+
+            /// Their comments, in the same order.
+            #[cfg(feature = "metrics")]
+            pub(crate) const COMMENTS: &'static [&'static str] = &[$(concat!($($doc),*),)*];
 
             /// The values of the counters, in the same order.
             pub(crate) fn values(&self) -> [u64; Self::NAMES.len()] {

@@ -7,7 +7,7 @@
 //! | reader with its own selector or async runtime | a pipe | `readiness.rs` |
 //!
 //! All three avoid lost wake-ups in the same way: the sleeper announces its sleep and then checks for work once more,
-//! while the waker queues the work and then checks for a sleeper. `models/loom` checks this with loom.
+//! while the waker queues the work and then checks for a sleeper. `tests/loom` checks this with loom.
 
 pub(crate) mod doorbell;
 pub(crate) mod loop_waker;

@@ -14,7 +14,7 @@ use crate::state::chains::Descent;
 use crate::state::manifest::{Ancestry, Checkpoint, Line, Totals, replaces};
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::Held;
-use crate::state::store::{Budget, EntryStage, LogId, LogKind, Stop, Tour};
+use crate::state::store::{Budget, EntryStage, LogId, LogKind, LogPass, Stop};
 use crate::state::{Reader, States};
 
 /// The cost of one search in the longest manifest.
@@ -46,7 +46,7 @@ enum Stage {
     Compare(Ancestry),
     /// Reports the writes that are lost, and marks the logs and entries that the checkpoint replaces as compacted. Ends
     /// with the switch.
-    Mark(Tour, LogPlan),
+    Mark(LogPass, LogPlan),
     /// Removes all that is compacted.
     Sweep,
     /// Rechecks the entries of shared keys from this slot on.
@@ -193,7 +193,7 @@ impl InstallSteps<'_> {
         let stage = match self.install.stage {
             Stage::Report => self.report(budget),
             Stage::Compare(ancestry) => self.compare(ancestry, budget),
-            Stage::Mark(tour, plan) => self.mark(tour, plan, budget),
+            Stage::Mark(pass, plan) => self.mark(pass, plan, budget),
             Stage::Sweep => self.sweep(budget),
             Stage::Review(from) => self.review(from, budget)?,
         };
@@ -216,20 +216,20 @@ impl InstallSteps<'_> {
             };
             self.install.is_rival = !is_contained;
         }
-        Stage::Mark(Tour::default(), LogPlan::default())
+        Stage::Mark(LogPass::default(), LogPlan::default())
     }
 
-    /// Visits the logs, and the entries that their plans name. `plan` is that of the log in which the tour is.
-    fn mark(&mut self, mut tour: Tour, mut plan: LogPlan, budget: &mut Budget) -> Stage {
-        while let Some(stop) = tour.next(&self.states.store, budget) {
+    /// Visits the logs, and the entries that their plans name. `plan` is that of the log in which the pass is.
+    fn mark(&mut self, mut pass: LogPass, mut plan: LogPlan, budget: &mut Budget) -> Stage {
+        while let Some(stop) = pass.next(&self.states.store, budget) {
             match stop {
-                Stop::Log(log) => plan = self.mark_log(log, &mut tour, budget),
+                Stop::Log(log) => plan = self.mark_log(log, &mut pass, budget),
                 Stop::Entry(slot) if plan.may_cancel => cancel_total(self.states, &self.install.new, slot, budget),
                 Stop::Entry(slot) if self.states.store.get(slot).is_shared() => {
                     if !self.mark_entry(slot, &mut plan, budget) {
                         // The next step begins with this entry again.
                         let entry = self.states.store.get(slot);
-                        tour.enter(&self.states.store, entry.log(), entry.version() - 1);
+                        pass.enter(&self.states.store, entry.log(), entry.version() - 1);
                         break;
                     }
                 }
@@ -241,17 +241,17 @@ impl InstallSteps<'_> {
                 }
             }
         }
-        Stage::Mark(tour, plan)
+        Stage::Mark(pass, plan)
     }
 
-    /// Plans the work on a log, leads the tour into it if necessary, and marks it if the checkpoint replaces it.
-    fn mark_log(&mut self, log: LogSlot, tour: &mut Tour, budget: &mut Budget) -> LogPlan {
+    /// Plans the work on a log, leads the pass into it if necessary, and marks it if the checkpoint replaces it.
+    fn mark_log(&mut self, log: LogSlot, pass: &mut LogPass, budget: &mut Budget) -> LogPlan {
         budget.spend(MANIFEST_SEARCH);
         let id = self.states.store.log(log).id();
         let plan = LogPlan::new(self.states.reader(), &self.install, id);
         let store = &mut self.states.store;
         if let Some(after) = plan.visits_after(id.kind()) {
-            tour.enter(store, log, after);
+            pass.enter(store, log, after);
         }
         if plan.is_replaced {
             store.log_mut(log).is_writable = false;

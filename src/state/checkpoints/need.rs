@@ -11,7 +11,7 @@ use crate::config::Limits;
 use crate::state::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::writer_logs::ERA_MAX;
-use crate::state::store::{Budget, LogId, LogKind, Stop, Store, Tour, sample_logs};
+use crate::state::store::{Budget, LogId, LogKind, LogPass, Stop, Store, sample_logs};
 use crate::types::{BootId, Instant};
 
 /// A fold begins when this much of a limit is used. `docs/keys.md` and `docs/monitoring.md` say so,
@@ -116,8 +116,8 @@ pub(super) struct Check {
     asked_era: Option<u32>,
     has_refused: bool,
     selection: Selection,
-    tour: Tour,
-    /// Whether the log of the tour is too young for this fold, but not for a later one.
+    pass: LogPass,
+    /// Whether the log of the pass is too young for this fold, but not for a later one.
     is_young: bool,
     count: Count,
 }
@@ -154,7 +154,7 @@ impl Check {
             asked_era,
             has_refused,
             selection,
-            tour: Tour::default(),
+            pass: LogPass::default(),
             is_young: false,
             count: Count::default(),
         }
@@ -191,7 +191,7 @@ impl Check {
     /// Passes over all logs. Returns `Some` after the last one.
     fn count_gain(&mut self, logs: Logs<'_>, marks: &FoldMarks, budget: &mut Budget) -> Option<()> {
         loop {
-            match self.tour.next(logs.keys.store, budget)? {
+            match self.pass.next(logs.keys.store, budget)? {
                 Stop::Log(log) => self.count_log(logs, log, marks, budget),
                 Stop::Entry(slot) => self.count_entry(logs, slot, marks, budget),
                 Stop::EndOfLog(_) => {}
@@ -216,7 +216,7 @@ impl Check {
             self.count.add(self.is_young, 0, id.kind().is_of_writer().into());
         }
         if is_folded || self.is_young || id.kind() == LogKind::Totals {
-            self.tour.enter(store, log, 0);
+            self.pass.enter(store, log, 0);
         }
     }
 

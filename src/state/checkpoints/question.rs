@@ -22,7 +22,7 @@ use crate::members::Members;
 use crate::state::States;
 use crate::state::messages::fold_request::{Asking, RawFoldRequest};
 use crate::state::messages::fold_vote::RawFoldVote;
-use crate::state::store::{Budget, LogId, Stop, Tour};
+use crate::state::store::{Budget, LogId, LogPass, Stop};
 use crate::types::{Instant, Name, NodeId, Span};
 use crate::wire::shared_hash;
 
@@ -388,19 +388,19 @@ fn answer(cx: &mut Context, leader: Sender, vote: RawFoldVote) {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Digest {
     pub era: u32,
-    tour: Tour,
+    pass: LogPass,
     sum: u64,
 }
 
 impl Digest {
     pub fn new(era: u32) -> Self {
-        Self { era, tour: Tour::default(), sum: 0 }
+        Self { era, pass: LogPass::default(), sum: 0 }
     }
 
     /// Takes a step. Returns the digest after the last one.
     pub fn step(&mut self, logs: Logs<'_>, budget: &mut Budget) -> Option<u64> {
         let store = logs.keys.store;
-        while let Stop::Log(log) = self.tour.next(store, budget)? {
+        while let Stop::Log(log) = self.pass.next(store, budget)? {
             let (id, complete) = (store.log(log).id(), store.log(log).complete);
             let is_in_fold = id.kind().is_of_writer() && id.era() <= self.era;
             if is_in_fold && complete > 0 {

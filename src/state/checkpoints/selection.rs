@@ -21,7 +21,7 @@ use crate::state::Reader;
 use crate::state::shared::overwriting::is_total;
 use crate::state::shared::values::Held;
 use crate::state::shared::writer_logs::ERA_DELAY;
-use crate::state::store::{Budget, KeyWalk, LogKind, Rules, Shape, Stamp, Stop, Store, Tour};
+use crate::state::store::{Budget, KeyWalk, LogKind, LogPass, Rules, Shape, Stamp, Stop, Store};
 use crate::types::{Instant, NodeId, Span};
 
 /// A log of values with more tombstones than this at its end does not count as empty, until they are forgotten.
@@ -231,7 +231,7 @@ pub(super) struct Selection {
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    Quiet(Tour),
+    Quiet(LogPass),
     Rough,
     Kept(KeptLogs),
     Exact,
@@ -241,15 +241,15 @@ impl Selection {
     /// Begins to select among the logs up to an era.
     pub fn new(horizon: Instant, era: u32, marks: &mut FoldMarks) -> Self {
         marks.folded.clear();
-        Self { horizon, era, stage: Stage::Quiet(Tour::default()) }
+        Self { horizon, era, stage: Stage::Quiet(LogPass::default()) }
     }
 
     /// Takes a step. Returns `Some` if there is nothing more to do.
     pub fn step(&mut self, logs: Logs<'_>, marks: &mut FoldMarks, budget: &mut Budget) -> Option<()> {
         let keys = logs.keys;
         match &mut self.stage {
-            Stage::Quiet(tour) => {
-                while let Stop::Log(log) = tour.next(keys.store, budget)? {
+            Stage::Quiet(pass) => {
+                while let Stop::Log(log) = pass.next(keys.store, budget)? {
                     let id = keys.store.log(log).id();
                     let is_quiet = id.era() <= self.era
                         && is_replaceable(keys, log, budget)
@@ -272,8 +272,12 @@ impl Selection {
         let is_rough = matches!(self.stage, Stage::Rough);
         if is_rough {
             marks.handled.clear();
-            let kept =
-                KeptLogs { next_slot: Some(EntrySlot::FIRST), mixed: None, unsets: Tour::default(), has_kept: false };
+            let kept = KeptLogs {
+                next_slot: Some(EntrySlot::FIRST),
+                mixed: None,
+                unsets: LogPass::default(),
+                has_kept: false,
+            };
             self.stage = Stage::Kept(kept);
         }
         is_rough
@@ -287,8 +291,8 @@ struct KeptLogs {
     next_slot: Option<EntrySlot>,
     /// The key with several rules that the search has found.
     mixed: Option<MixedKey>,
-    unsets: Tour,
-    /// Whether the present tour has kept a log, which may require keeping the logs that unset its totals.
+    unsets: LogPass,
+    /// Whether the present pass has kept a log, which may require keeping the logs that unset its totals.
     has_kept: bool,
 }
 

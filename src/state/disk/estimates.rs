@@ -20,7 +20,7 @@ use crate::context::{Context, Sender, Timer};
 use crate::members::Members;
 use crate::state::States;
 use crate::state::spread::receive_pages::is_expired;
-use crate::state::store::{Born, Budget, Exclusion, LogId, Stamp, Stop, Store, Tour};
+use crate::state::store::{Born, Budget, Exclusion, LogId, LogPass, Stamp, Stop, Store};
 use crate::types::{BootId, Instant, NodeId, Rng, Span};
 use crate::wire::WholePage;
 
@@ -69,8 +69,8 @@ struct Round {
     slot: MemberSlot,
     boot: BootId,
     /// The search for the versions to request, or `None` after the last log.
-    tour: Option<Tour>,
-    /// The log that the tour has reached, the version before its first entry with an estimate, and that of its last one.
+    pass: Option<LogPass>,
+    /// The log that the pass has reached, the version before its first entry with an estimate, and that of its last one.
     found: Option<(LogId, (u64, u64))>,
     /// Whether these wait for their request.
     is_found_whole: bool,
@@ -245,7 +245,7 @@ impl Estimates {
             doubt.round = Some(Round {
                 slot,
                 boot,
-                tour: Some(Tour::default()),
+                pass: Some(LogPass::default()),
                 found: None,
                 is_found_whole: false,
                 is_witness,
@@ -268,7 +268,7 @@ impl Estimates {
         mut request: impl FnMut(LogId, u64, u64) -> bool,
     ) -> bool {
         let Some(round) = self.doubt.as_mut().and_then(|doubt| doubt.round.as_mut()) else { return false };
-        let Some(tour) = &mut round.tour else { return false };
+        let Some(pass) = &mut round.pass else { return false };
         let mut requested = 0;
         loop {
             if let Some((log, (after, upto))) = round.found
@@ -279,10 +279,10 @@ impl Estimates {
                 }
                 (round.found, requested) = (None, requested + 1);
             }
-            let Some(stop) = tour.next(store, budget) else { return true };
+            let Some(stop) = pass.next(store, budget) else { return true };
             round.is_found_whole = matches!(stop, Stop::EndOfLog(_));
             match stop {
-                Stop::Log(log) => tour.enter(store, log, 0),
+                Stop::Log(log) => pass.enter(store, log, 0),
                 Stop::Entry(slot) => {
                     let (log, version) = store.get(slot).write_id();
                     if self.estimated.contains(slot) && version <= store.log(log).complete {
@@ -291,7 +291,7 @@ impl Estimates {
                 }
                 Stop::EndOfLog(_) => {}
                 Stop::End => {
-                    round.tour = None;
+                    round.pass = None;
                     return true;
                 }
             }

@@ -3,7 +3,6 @@
 //! A node merges a key when it is read, in one pass and without memory. A view keeps the merge of each key, and updates it
 //! with each change. Both count the contributions in a [`Tally`], and let it decide.
 
-use crate::state::SharedValue;
 use crate::state::encoding::ContributionHead;
 use crate::state::store::{LogKind, Stamp};
 use crate::types::MergeRule;
@@ -34,18 +33,6 @@ pub(crate) enum Outcome<V> {
     Number(i64),
     Set,
     Conflict,
-}
-
-impl<'a> From<Outcome<&'a [u8]>> for SharedValue<'a> {
-    fn from(outcome: Outcome<&'a [u8]>) -> Self {
-        match outcome {
-            Outcome::Absent => Self::Absent,
-            Outcome::Bytes(bytes) => Self::Bytes(bytes),
-            Outcome::Number(number) => Self::Number(number),
-            Outcome::Set => Self::Set,
-            Outcome::Conflict => Self::Conflict,
-        }
-    }
 }
 
 type ByRule = [u32; MergeRule::ALL.len()];

@@ -9,7 +9,7 @@ use core::ops::Deref;
 
 use arrayvec::{ArrayString, ArrayVec};
 
-use super::merge::{Candidates, Share, Tally, clamped};
+use super::merge::{Candidates, Outcome, Share, Tally, clamped};
 use crate::bounded::EntrySlot;
 use crate::context::Context;
 use crate::events::Event;
@@ -56,6 +56,18 @@ pub enum SharedValue<'a> {
     /// Concurrent writes that no other write has replaced. Only [`Node::merged`](crate::Node::merged) reports this, and
     /// [`Node::shared_contributions`](crate::Node::shared_contributions) returns them.
     Conflict,
+}
+
+impl<'a> From<Outcome<&'a [u8]>> for SharedValue<'a> {
+    fn from(outcome: Outcome<&'a [u8]>) -> Self {
+        match outcome {
+            Outcome::Absent => Self::Absent,
+            Outcome::Bytes(bytes) => Self::Bytes(bytes),
+            Outcome::Number(number) => Self::Number(number),
+            Outcome::Set => Self::Set,
+            Outcome::Conflict => Self::Conflict,
+        }
+    }
 }
 
 /// The contribution of one writer to a shared key.

@@ -78,14 +78,14 @@ impl LogCursor {
     }
 }
 
-/// Goes through all logs, and through the entries of those that the caller [enters](Tour::enter).
+/// Goes through all logs, and through the entries of those that the caller [enters](LogPass::enter).
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Tour {
+pub struct LogPass {
     next_log: LogSlot,
     inside: Option<LogCursor>,
 }
 
-/// A station of a [`Tour`].
+/// A station of a [`LogPass`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
     Log(LogSlot),
@@ -93,11 +93,11 @@ pub enum Stop {
     Entry(EntrySlot),
     /// The end of the log that was entered. The log may have gone.
     EndOfLog(LogSlot),
-    /// The end of the tour. The next call begins another one.
+    /// The end of the pass. The next call begins another one.
     End,
 }
 
-impl Tour {
+impl LogPass {
     /// Returns the next stop, or `None` if the budget is spent.
     pub fn next(&mut self, store: &Store, budget: &mut Budget) -> Option<Stop> {
         budget.take(1).then_some(())?;
@@ -121,7 +121,7 @@ impl Tour {
         self.inside = None;
     }
 
-    /// Calls `visit` with the next logs. Returns whether the tour has ended.
+    /// Calls `visit` with the next logs. Returns whether the pass has ended.
     pub fn for_each_log(&mut self, store: &Store, budget: &mut Budget, mut visit: impl FnMut(LogSlot)) -> bool {
         while let Some(stop) = self.next(store, budget) {
             let Stop::Log(log) = stop else { return true };

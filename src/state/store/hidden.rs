@@ -7,7 +7,7 @@
 //! - A *discarded* log waits for its removal.
 //! - *Compacted* logs and entries are those that a new checkpoint replaces. They are marked one by one, and stay visible
 //!   until all of them are hidden together. Pages still have a compacted entry, since its log goes on. A compacted log
-//!   leaves the lists of all logs at once, so that no listing or tour has to skip thousands of them. Only reads of keys and
+//!   leaves the lists of all logs at once, so that no listing or pass has to skip thousands of them. Only reads of keys and
 //!   the search by id still find it.
 
 use super::{Exclusion, Shape, Store};

@@ -33,7 +33,7 @@ mod tracking;
 
 pub use super::encoding::Stamp;
 pub(crate) use super::encoding::{LogId, LogKind};
-pub(crate) use cursors::{Budget, KeyWalk, LogCursor, Stop, Tour, sample_logs};
+pub(crate) use cursors::{Budget, KeyWalk, LogCursor, LogPass, Stop, sample_logs};
 pub(crate) use entry::{Born, Entry, EntryStage, MAYBE_REMOVED, SENDS_DONE};
 pub(crate) use logs::{HEADER_KEY, HEADER_LEN, Log, header_of_log};
 pub(crate) use names::Mention;

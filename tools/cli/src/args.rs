@@ -10,6 +10,8 @@ use crate::commands::{
 };
 use crate::deferred::Deferred;
 use crate::{plan, sim};
+use bruit_agent::terminal::failure::Failure;
+use clap::CommandFactory;
 
 /// The whole command line.
 #[derive(Debug, Parser)]
@@ -89,6 +91,54 @@ pub enum Command {
 #[derive(Debug, Subcommand)]
 pub enum Config {
     Check(config_check::Args),
+}
+
+/// Runs one command.
+pub fn run(command: Command) -> Result<(), Failure> {
+    match command {
+        Command::Demo(Deferred(args)) => demo::run(&args),
+        Command::Agent(args) => agent::run(args),
+        Command::Members(args) => members::run(&args),
+        Command::Zones(args) => zones::run(&args),
+        Command::Info(args) => info::run(&args),
+        Command::Stat(args) => stat::run(&args),
+        Command::Top(args) => top::run(&args),
+        Command::Doctor(args) => doctor::run(&args),
+        Command::Events(args) => events::run(&args),
+        Command::Wait(args) => wait::run(&args),
+        Command::Publish(args) => publish::run(args),
+        Command::Subscribe(args) => subscribe::run(&args),
+        Command::Ask(args) => ask::run(args),
+        Command::Answer(args) => answer::run(args),
+        Command::Owner(args) => owner::run(args),
+        Command::Set(args) => set::run(args),
+        Command::Get(args) => get::run(&args),
+        Command::Unset(args) => unset::run(args),
+        Command::Keys(args) => keys::run(args),
+        Command::Watch(args) => watch::run(&args),
+        Command::Conflicts(args) => conflicts::run(&args),
+        Command::Export(args) => export::run(&args),
+        Command::Import(args) => import::run(&args),
+        Command::Agg(args) => agg::run(&args),
+        Command::Trace(args) => trace::run(&args),
+        Command::Views(args) => views::run(&args),
+        Command::ResetState(args) => reset_state::run(&args),
+        Command::Join(args) => join::run(args),
+        Command::Leave(args) => leave::run(&args),
+        Command::Remove(args) => remove::run(args),
+        Command::ForceVotersGone(args) => force_voters_gone::run(&args),
+        Command::Tags(args) => tags::run(args),
+        Command::Reload(args) => reload::run(&args),
+        Command::Keygen(args) => keygen::run(&args),
+        Command::Keyring(command) => keyring::run(&command),
+        Command::Load(Deferred(args)) => load::run(&args),
+        Command::Plan(Deferred(args)) => plan::run(&args),
+        Command::Decode(Deferred(args)) => decode::run(&args),
+        Command::Sim(Deferred(args)) => sim::run(&args),
+        Command::Config(Config::Check(args)) => config_check::run(&args),
+        Command::Completions(args) => completions::run(&args, Cli::command()),
+        Command::Man(args) => man::run(&args, Cli::command()),
+    }
 }
 
 #[cfg(test)]

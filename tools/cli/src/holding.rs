@@ -8,8 +8,9 @@ use bruit_agent::protocol::state::documents::Held;
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output::{count, micros, named};
 
-use crate::commands::set::{millis, zone};
 use crate::time::Time;
+use crate::time::millis;
+use crate::words::zone;
 
 /// The advice if members are up, but do not answer.
 pub const TESTS_LINKS: &str = "`bruit doctor` tests the links between the members";

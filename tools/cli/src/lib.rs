@@ -10,6 +10,7 @@ mod commands;
 pub mod decode;
 mod deferred;
 mod demo;
+mod figures;
 mod follow;
 mod help;
 mod holding;
@@ -27,6 +28,7 @@ mod sim;
 mod time;
 mod usage;
 mod watch;
+mod words;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -46,7 +48,7 @@ fn run() -> Result<(), Failure> {
     }
     #[cfg(unix)]
     process_one::end_at_signals()?;
-    commands::run(args::Cli::try_parse().unwrap_or_else(|error| usage::exit(help::grouped(error))).command)
+    args::run(args::Cli::try_parse().unwrap_or_else(|error| usage::exit(help::grouped(error))).command)
 }
 
 /// Runs the program, and returns its exit code.

@@ -37,3 +37,8 @@ impl fmt::Display for Time {
         humantime::format_duration(self.0).fmt(f)
     }
 }
+
+/// Converts a duration to milliseconds, for a request.
+pub fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

@@ -26,7 +26,7 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, bind, recv, send, setsockopt, socket, sockopt,
 };
 
-use crate::network::run;
+use crate::tool::run;
 
 /// The receive buffer of each packet socket in bytes. It holds the frames that arrive while the thread does not get to
 /// run.

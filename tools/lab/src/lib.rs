@@ -39,6 +39,7 @@ mod race;
 pub mod report;
 pub mod scenario;
 pub mod soak;
+mod tool;
 pub mod usage;
 pub mod views;
 pub mod watch;

@@ -14,10 +14,9 @@
 //! this process takes the place of the bridge ([`Switch`]).
 
 use std::fs::File;
-use std::io::Write;
+
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -25,6 +24,7 @@ use bruit_agent::terminal::failure::Failure;
 use nix::sched::{CloneFlags, setns};
 
 use crate::delay::Switch;
+use crate::tool::run;
 
 /// The addresses of the hosts.
 const SUBNET: &str = "10.77.0.0/24";
@@ -337,21 +337,4 @@ fn ip(args: &[&str]) -> Result<String, Failure> {
 
 fn nft(namespace: &str, rules: &str) -> Result<(), Failure> {
     run("ip", &["netns", "exec", namespace, "nft", "-f", "-"], rules).map(drop)
-}
-
-/// Runs a tool with `input` as its standard input, and returns its output.
-pub(crate) fn run(tool: &str, args: &[&str], input: &str) -> Result<String, Failure> {
-    let what = || format!("{tool} {}", args.join(" "));
-    let mut command = Command::new(tool);
-    command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().map_err(Failure::doing(what()))?;
-    if let Some(mut stdin) = child.stdin.take() {
-        // Ignore an error: a tool that does not read its input reports the reason when it ends.
-        let _ = stdin.write_all(input.as_bytes());
-    }
-    let out = child.wait_with_output().map_err(Failure::doing(what()))?;
-    if !out.status.success() {
-        return Err(Failure::because(format_args!("{}: {}", what(), String::from_utf8_lossy(&out.stderr).trim())));
-    }
-    Ok(String::from_utf8_lossy(&out.stdout).into_owned())
 }

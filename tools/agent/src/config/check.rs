@@ -4,7 +4,7 @@
 use bruit::net::Scheduling;
 use bruit::{ConfigError, NAME_MAX};
 
-use super::settings::described;
+use super::params::described;
 use super::{KEYS, MinorityWrites, Origin, Resolved, Seed, Settings, key_value};
 
 /// The longest name of a zone, and the longest key and value of a tag, in bytes.

@@ -6,6 +6,7 @@ mod agent;
 mod meaning;
 mod range;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -15,10 +16,10 @@ const INTRODUCTION: &str = r#"# Settings
 
 <!-- Generated from the code. To write it anew: BRUIT_REGENERATE=1 cargo test -p bruit-agent --test settings_page -->
 
-This page lists every setting of `bruit agent`. Most clusters need only [`name`](#name), [`join`](#join), [`cluster`](#cluster),
-[`key_file`](#key_file) and [`data_dir`](#data_dir). [Tuning](tuning.md) says when to change others.
+Most clusters need only `name`, `join`, `cluster`, `key_file` and `data_dir`. [Tuning](tuning.md) says when to change others.
 
-A setting comes from [a flag, a variable, the configuration file or the profile](agent.md#configuration).
+A setting comes from [a flag, a variable, the configuration file or the profile](agent.md#configuration). Each has a
+variable, and those with a flag show it.
 
 ```toml
 join = ["seed-1", "seed-2:4100"]   # BRUIT_JOIN=seed-1,seed-2:4100
@@ -30,7 +31,7 @@ probe_interval = "500ms"           # protocol.probe_interval, or BRUIT_PROTOCOL_
 
 Durations have a unit, such as `us`, `ms`, `s`, `m`, `h` or `days`. Write numbers without the commas that this page has. A flag for `true` or `false`
 stands alone for `true`; to switch a default off, write `--leave-on-term=false`. Names such as `Handle::publish` are items of the Rust library, on
-which the agent is built. "The program" in their descriptions is the agent.
+which the agent is built. Its documentation (`cargo doc --open`) has the trade-offs of the settings that get one sentence here.
 "#;
 
 /// The tables of the configuration file: the prefix of their keys, a title, and an introduction.
@@ -39,18 +40,33 @@ const TABLES: [(&str, &str, &str); 5] = [
     (
         "protocol",
         "Protocol",
-        "The table `[protocol]` has the parameters of failure detection and gossip. The profile `realtime` has the defaults of \
-         `lan`.\nAn *update* is one statement about one member, such as a suspicion. A *rumor* is a message that a user has \
-         published.\nA node forwards an update at once (the *eager push*), and again in *gossip rounds*. [protocol.md](protocol.md) specifies the mechanisms.",
+        "The table `[protocol]` has the parameters of failure detection and gossip (`Config` in the library), as \
+         [specified](spec/protocol.md). The profile `realtime` has the defaults of `lan`.",
     ),
     (
         "limits",
         "Limits",
-        "The table `[limits]` has the capacities of the node. Their memory is allocated at the start, and `bruit config check` \
+        "The table `[limits]` has the capacities of the node (`Limits`). Their memory is allocated at the start, and `bruit config check` \
          prints how much.\nNo other limit grows with `limits.members`.",
     ),
-    ("net", "Socket and event loop", "The table `[net]` concerns only this host."),
+    ("net", "Socket and event loop", "The table `[net]` concerns only this host (`Options`)."),
     ("zones", "Links between zones", "The table `[zones]` should be the same at all agents."),
+];
+
+/// The settings of the library that users change. They get their whole comment, as those of the agent do.
+const COMMON: [&str; 12] = [
+    "protocol.probe_interval",
+    "protocol.gossip_interval",
+    "protocol.rumor_retention",
+    "protocol.down_retention",
+    "limits.members",
+    "limits.rumors",
+    "limits.rumor_bytes",
+    "limits.state_keys",
+    "limits.state_bytes",
+    "limits.state_value",
+    "net.recv_buffer",
+    "net.spin",
 ];
 
 /// Returns the path of a file of this repository.
@@ -71,9 +87,9 @@ fn key(path: &str) -> &'static Key {
     KEYS.iter().find(|key| key.path == path).unwrap_or_else(|| panic!("there is no key {path}"))
 }
 
-/// Returns a link to the description of a key.
+/// Returns the name of a key as Markdown.
 fn link(path: &str) -> String {
-    format!("[`{}`](#{})", key(path).path, path.replace('.', ""))
+    format!("`{}`", key(path).path)
 }
 
 /// Returns the settings of an agent that has these values in its environment, or the mistakes in them.
@@ -103,35 +119,34 @@ fn default(key: &Key) -> String {
             .iter()
             .map(|profile| profile.name())
             .filter(|name| of(name) != usual)
-            .fold(usual.clone(), |text, name| format!("{text}; {} with the profile `{name}`", of(name))),
+            .fold(usual.clone(), |text, name| format!("{text}; {name}: {}", of(name))),
     }
+}
+
+/// Returns the meaning of a key on one line.
+fn meaning_in_row(path: &str) -> String {
+    let whole = meaning::of(path).replace("\n\n", " ").replace('\n', " ");
+    let is_whole = matches!(table_and_field(path).0, "" | "zones") || COMMON.map(|path| key(path).path).contains(&path);
+    if is_whole { whole } else { whole.split_inclusive(". ").next().unwrap_or_default().trim_end().to_owned() }
 }
 
 fn page() -> String {
     let (flags, reloads, ranges) = (agent::flags(), agent::reloads(), range::Ranges::find());
-    let reloaded: Vec<String> =
-        KEYS.iter().filter(|key| reloads.contains_key(key.path)).map(|key| link(key.path)).collect();
-    let mut page = format!(
-        "{INTRODUCTION}\n`bruit reload` can apply {}. All other settings need a restart.\n\n| table | settings |\n|---|---|\n",
-        reloaded.join(", ")
-    );
-    let keys_of = |table: &'static str| KEYS.iter().filter(move |key| table_and_field(key.path).0 == table);
-    for (table, title, _) in TABLES {
-        page += &format!("| [{title}](#{}) | {} |\n", title.to_lowercase().replace(' ', "-"), keys_of(table).count());
+    let mut by_condition = BTreeMap::<&str, Vec<String>>::new();
+    for (path, condition) in &reloads {
+        by_condition.entry(condition).or_default().push(link(path));
     }
+    let mut page = format!("{INTRODUCTION}\n| setting | does `bruit reload` apply it? |\n|---|---|\n");
+    for (condition, keys) in by_condition {
+        page += &format!("| {} | {condition} |\n", keys.join(", "));
+    }
+    page += "| all others | no, they need a restart |\n";
     for (table, title, introduction) in TABLES {
-        page += &format!("\n## {title}\n\n{introduction}\n");
-        for key in keys_of(table) {
-            let flag = flags.get(key.path).map_or(String::new(), |flag| format!("`{flag}`, "));
-            page += &format!(
-                "\n### `{}`\n\n{}\n\n- Default: {}\n- Range: {}\n- Reload: {}\n- Also set by: {flag}`{}`\n",
-                key.path,
-                meaning::of(key.path),
-                default(key),
-                ranges.of(key),
-                reloads.get(key.path).unwrap_or(&"no"),
-                key.variable(),
-            );
+        page += &format!("\n## {title}\n\n{introduction}\n\n|setting|default|range|meaning|\n|---|---|---|---|\n");
+        for key in KEYS.iter().filter(|key| table_and_field(key.path).0 == table) {
+            let flag = flags.get(key.path).map_or(String::new(), |flag| format!(", `{flag}`"));
+            page +=
+                &format!("|`{}`{flag}|{}|{}|{}|\n", key.path, default(key), ranges.of(key), meaning_in_row(key.path));
         }
     }
     page
@@ -140,7 +155,7 @@ fn page() -> String {
 #[test]
 fn the_page_is_up_to_date() {
     let (page, path) = (page(), in_repository("docs/settings.md"));
-    assert_eq!(page.matches("\n### ").count(), KEYS.len(), "a table of the configuration is missing in TABLES");
+    assert_eq!(page.matches("\n|`").count(), KEYS.len(), "a table of the configuration is missing in TABLES");
     if std::env::var_os("BRUIT_REGENERATE").is_some() {
         fs::write(&path, &page).expect("the page can be written");
     }

@@ -40,7 +40,7 @@ fn comment(code: &str, name: &str, field: &str) -> String {
     text
 }
 
-/// Turns the links of rustdoc into links within the page if they lead to a setting, and into plain text otherwise.
+/// Turns the links of rustdoc into the names of settings, or else into plain text.
 fn with_page_links(mut rest: &str, table: &str) -> String {
     let mut text = String::new();
     while let Some((before, after)) = rest.split_once('[') {
@@ -100,7 +100,7 @@ fn comments_become_markdown() {
     let meaning = |field| without_values(&with_page_links(&comment(code, "A", field), "protocol"));
     assert_eq!(
         meaning("a"),
-        "The wait for `[::]`. See [`limits.book`](#limitsbook), [`protocol.fanout`](#protocolfanout) and fences.\n\n\
+        "The wait for `[::]`. See `limits.book`, `protocol.fanout` and fences.\n\n\
          - One item.\n- Another."
     );
     assert_eq!(meaning("b"), "", "a field does not get the comment of the one before");

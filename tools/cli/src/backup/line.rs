@@ -14,8 +14,8 @@ use serde_json::value::RawValue;
 
 use super::room::PER_ELEMENT;
 use super::{Content, Expiry, FORMAT, Value, is_command, rule_name, rule_named, sort};
-use crate::commands::keys::shortened;
-use crate::commands::set::millis;
+use crate::time::millis;
+use crate::words::shortened;
 
 /// The longest time to live of a shared key, in milliseconds: 49 days.
 pub const TTL_MAX_MS: u64 = u32::MAX as u64;

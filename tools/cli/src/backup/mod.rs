@@ -17,7 +17,7 @@ use bruit_agent::protocol::state::asked::Rule;
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output::count;
 
-use crate::commands::set::millis;
+use crate::time::millis;
 
 /// The name of the format, in the first line of an export.
 const FORMAT: &str = "bruit-keys";

@@ -3,8 +3,8 @@
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::{self, Cell, DIM, Paint, Table};
 
-use super::set::zone;
 use crate::keys::key;
+use crate::words::zone;
 use bruit_agent::protocol::state::asked;
 use bruit_agent::protocol::state::documents::{Aggregate, Contributed, Estimate, Fold};
 use bruit_agent::protocol::state::spelling::{Spelled, shown as spelled};

@@ -9,11 +9,11 @@ use bruit_agent::protocol::{Client, Control, Next, Request, hex, parse};
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output::{self, DOUBTFUL, Paint};
 
-use super::set::millis;
 use crate::holding::TESTS_LINKS;
 use crate::input;
 use crate::pairs::by_key;
 use crate::time::Time;
+use crate::time::millis;
 
 /// The time that the agent gets beyond the timeout of the question.
 const MARGIN: Duration = Duration::from_secs(15);

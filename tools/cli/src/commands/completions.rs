@@ -2,10 +2,7 @@
 
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output;
-use clap::CommandFactory;
 use clap_complete::Shell;
-
-use crate::args::Cli;
 
 /// Print a completion script for a shell
 #[derive(Debug, clap::Args)]
@@ -15,8 +12,8 @@ pub struct Args {
 }
 
 /// Prints the completion script.
-pub fn run(args: &Args) -> Result<(), Failure> {
+pub fn run(args: &Args, mut command: clap::Command) -> Result<(), Failure> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "bruit", &mut script);
+    clap_complete::generate(args.shell, &mut command, "bruit", &mut script);
     output::print(&String::from_utf8_lossy(&script))
 }

@@ -4,6 +4,7 @@ use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output::{self, DIM, Paint, Table};
 
 use super::keys;
+use crate::words::shortened;
 use bruit_agent::protocol::state::documents::{Key, Keys};
 use bruit_agent::protocol::state::spelling::shown;
 use bruit_agent::protocol::{Client, Control, Request, parse};
@@ -45,7 +46,7 @@ pub fn table(keys: &[Key]) -> Table {
     let mut table = Table::new(&["key", "writer", ">version", "value"]);
     for key in keys {
         for writer in &key.writers {
-            let value = if writer.absent { "(unset)".to_owned() } else { keys::shortened(&keys::said(&writer.said)) };
+            let value = if writer.absent { "(unset)".to_owned() } else { shortened(&keys::said(&writer.said)) };
             table.row([
                 shown(&key.key, key.key_hex.as_deref()).into(),
                 writer.writer.clone().into(),

@@ -12,7 +12,7 @@ use bruit_agent::terminal::output::{self, BAD, BOLD, DIM, GOOD, Paint, Table};
 use bruit_agent::terminal::{plain_file, slip};
 
 use crate::decode::dissect::{self, Dissection};
-use crate::decode::input::{self, Datagrams};
+use crate::decode::input::Datagrams;
 use crate::decode::verify::{Checksum, Known};
 
 /// Dissect datagrams from hexadecimal text (one per line) or a packet capture (pcap or pcapng)
@@ -63,7 +63,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let mut known = Known::new(args.cluster.as_deref(), &args.boot, keys);
     let asked = if args.key_file.is_some() { ask_agent(args.control.as_ref(), &mut known) } else { Ok(()) };
     if file.metadata().is_ok_and(|data| data.is_file()) {
-        learn_all(&mut file, &mut known).map_err(|error| input::unreadable(&error))?;
+        learn_all(&mut file, &mut known).map_err(|error| crate::decode::unreadable(&error))?;
     }
     let mut datagrams = Datagrams::open(Box::new(file), args.port)?;
     let paint = Paint::stdout();
@@ -123,7 +123,7 @@ fn open(path: Option<&Path>) -> Result<File, Failure> {
         }
         Some(path) => File::open(path)
             .map_err(|error| Failure::new(Code::Failed, format_args!("cannot read {}: {error}", path.display()))),
-        None => plain_file::of(&std::io::stdin()).map_err(|error| input::unreadable(&error)),
+        None => plain_file::of(&std::io::stdin()).map_err(|error| crate::decode::unreadable(&error)),
     }
 }
 

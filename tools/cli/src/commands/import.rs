@@ -14,11 +14,11 @@ use bruit_agent::terminal::output::{self, count};
 use bruit_agent::terminal::progress::Line;
 use serde::Serialize;
 
-use super::set::millis;
 use crate::backup::plan::{self, Counts, Step};
 use crate::backup::room::Size;
 use crate::backup::{held, now_ms, read};
 use crate::holding::{self, Holding};
+use crate::time::millis;
 
 /// The most requests that are sent without waiting for an answer.
 const BATCH: usize = 256;

@@ -6,6 +6,7 @@ use std::sync::mpsc::channel;
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, micros};
 
+use crate::words::shortened;
 use bruit_agent::protocol::listing::read_keys;
 use bruit_agent::protocol::rumor::printable;
 use bruit_agent::protocol::state::asked;
@@ -13,8 +14,6 @@ use bruit_agent::protocol::state::documents::{Key, Said};
 use bruit_agent::protocol::state::spelling::{Spelled, shown};
 use bruit_agent::protocol::{Client, Control, Request};
 
-/// The most characters of a value that the table shows. Longer values are cut off.
-const SHOWN: usize = 40;
 /// A longer table is printed in parts of this many rows. Its columns may become wider from one part to the next.
 const ROWS_AT_ONCE: usize = 5_000;
 
@@ -138,15 +137,6 @@ pub fn said(said: &Said) -> String {
     }
 }
 
-/// Returns the text, cut off if it is too long for the table.
-pub fn shortened(text: &str) -> String {
-    if text.chars().count() <= SHOWN {
-        return text.to_owned();
-    }
-    let begin: String = text.chars().take(SHOWN - 1).collect();
-    format!("{begin}…")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -161,10 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_escaped_and_shortened() {
-        let long = "x".repeat(SHOWN + 1);
-        assert_eq!(shortened(&long[1..]), long[1..]);
-        assert_eq!(shortened(&long).chars().count(), SHOWN);
+    fn values_are_escaped() {
         assert_eq!(said(&Said::of(b"a\n\x1b".to_vec())), "a\\n\\u{1b}");
         assert_eq!((said(&Said::of(vec![0xff])), said(&Said::default())), ("0xff".to_owned(), String::new()));
     }

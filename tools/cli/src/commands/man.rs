@@ -6,9 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output;
-use clap::{Command, CommandFactory};
-
-use crate::args::Cli;
+use clap::Command;
 
 /// Print a manual page (roff; for example `bruit man agent | man -l -`)
 #[derive(Debug, clap::Args)]
@@ -21,8 +19,8 @@ pub struct Args {
 }
 
 /// Prints the manual page, or writes all pages.
-pub fn run(args: &Args) -> Result<(), Failure> {
-    let mut command = Cli::command().disable_help_subcommand(args.dir.is_some());
+pub fn run(args: &Args, command: clap::Command) -> Result<(), Failure> {
+    let mut command = command.disable_help_subcommand(args.dir.is_some());
     command.build();
     if let Some(folder) = &args.dir {
         bruit_agent::terminal::slip::check_path(folder, Code::Failed)?;

@@ -1,7 +1,6 @@
 //! `bruit set`: writes a key.
 
 use std::num::{IntErrorKind, ParseIntError};
-use std::time::Duration;
 
 use bruit_agent::config::RumorClass;
 use bruit_agent::terminal::failure::Failure;
@@ -11,6 +10,7 @@ use crate::holding::{self, Holding};
 use crate::input;
 use crate::keys::key;
 use crate::time::Time;
+use crate::time::millis;
 use bruit_agent::protocol::state::asked::{self, Rule};
 use bruit_agent::protocol::state::documents::{Said, Written};
 use bruit_agent::protocol::state::spelling::{Spelled, shown};
@@ -135,14 +135,4 @@ pub fn run(args: Args) -> Result<(), Failure> {
 fn hold(client: &mut Client) -> Result<(), Failure> {
     client.next_within(None)?;
     Err(client.closed().advise("the attribute has ended with the agent; set it again when the agent is back"))
-}
-
-/// Converts a duration to milliseconds, for a request.
-pub fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// Returns the name of a zone, or `no zone` if it is empty.
-pub fn zone(name: &str) -> &str {
-    if name.is_empty() { "no zone" } else { name }
 }

@@ -1,12 +1,13 @@
 //! `bruit stat`: shows what an agent has counted and measured.
 
 use bruit_agent::protocol::Request;
-use bruit_agent::protocol::view::{Distribution, Pairs, Stat};
+use bruit_agent::protocol::view::Stat;
 use bruit_agent::terminal::failure::Failure;
-use bruit_agent::terminal::output::{Cell, DOUBTFUL, Paint, Table, micros};
+use bruit_agent::terminal::output::{Paint, Table};
 
-use super::set::millis;
+use crate::figures::{distributions, drops};
 use crate::time::Time;
+use crate::time::millis;
 use crate::watch::{self, Show};
 
 /// Show an agent's counters and measurements
@@ -58,24 +59,4 @@ fn table(doc: &Stat, paint: Paint) -> String {
     out.push('\n');
     out.push_str(&drops(&doc.drops, paint));
     out
-}
-
-/// Returns a table with the distribution of each time that the agent measures.
-pub fn distributions(histograms: &Pairs<Distribution>) -> Table {
-    let mut table = Table::new(&["time", ">count", ">min", ">p50", ">p90", ">p99", ">p99.9", ">max"]);
-    for (name, d) in &histograms.0 {
-        let times = [d.min, d.p50, d.p90, d.p99, d.p999, d.max]
-            .map(|us| Cell::from(if d.count == 0 { "-".to_owned() } else { micros(us) }));
-        table.row([Cell::from(name.replace('_', " ")), d.count.to_string().into()].into_iter().chain(times));
-    }
-    table
-}
-
-/// Returns the table of dropped datagrams, by reason.
-pub fn drops(drops: &Pairs<u64>, paint: Paint) -> String {
-    let mut table = Table::new(&["dropped because", ">datagrams"]);
-    for (reason, n) in drops.0.iter().filter(|(_, n)| *n > 0) {
-        table.row([reason.replace('_', " ").into(), Cell::new(DOUBTFUL, n.to_string())]);
-    }
-    if drops.0.iter().all(|(_, n)| *n == 0) { "nothing dropped\n".to_owned() } else { table.render(paint) }
 }

@@ -3,9 +3,9 @@
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table};
 
-use super::set::millis;
 use crate::keys::key;
 use crate::time::Time;
+use crate::time::millis;
 use bruit_agent::protocol::state::asked;
 use bruit_agent::protocol::state::documents::{Trace, Traced};
 use bruit_agent::protocol::state::spelling::Spelled;

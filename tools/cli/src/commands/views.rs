@@ -3,8 +3,8 @@
 use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::output::{self, BAD, Cell, DIM, DOUBTFUL, GOOD, Paint, Table};
 
-use super::set::millis;
 use crate::time::Time;
+use crate::time::millis;
 use bruit_agent::protocol::state::asked;
 use bruit_agent::protocol::state::documents::{View, Views};
 use bruit_agent::protocol::{ANSWER_WITHIN, Client, Control, Request, parse};

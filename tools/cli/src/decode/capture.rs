@@ -163,7 +163,7 @@ impl Section {
 /// Reads until `header` has `len` bytes.
 fn fill(header: &mut Vec<u8>, input: &mut impl Read, len: usize) -> Result<(), Failure> {
     let missing = len.saturating_sub(header.len()) as u64;
-    input.take(missing).read_to_end(header).map_err(|error| super::input::unreadable(&error))?;
+    input.take(missing).read_to_end(header).map_err(|error| super::unreadable(&error))?;
     if header.len() < len { Err(cut_off(header.len())) } else { Ok(()) }
 }
 

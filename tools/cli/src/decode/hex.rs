@@ -36,7 +36,7 @@ impl Lines {
             line.clear();
             self.number += 1;
             let read = self.text.by_ref().take(LINE.max as u64 + 1).read_until(b'\n', &mut line);
-            if read.map_err(|error| super::input::unreadable(&error))? == 0 {
+            if read.map_err(|error| super::unreadable(&error))? == 0 {
                 return Ok(None);
             }
             LINE.check(&format!("line {}", self.number), line.len())?;

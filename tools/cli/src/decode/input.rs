@@ -2,12 +2,13 @@
 
 use std::io::{BufReader, Cursor, Read};
 
-use bruit_agent::terminal::failure::{Code, Failure};
+use bruit_agent::terminal::failure::Failure;
 use encoding_rs_io::DecodeReaderBytes;
 
 use super::Found;
 use super::capture::{self, Capture};
 use super::hex::Lines;
+use super::unreadable;
 
 /// The datagrams of an input. Each is returned as soon as it has arrived.
 pub enum Datagrams {
@@ -50,9 +51,4 @@ impl Datagrams {
             Self::Hex(_) => 0,
         }
     }
-}
-
-/// Returns the failure for an input that cannot be read.
-pub fn unreadable(error: &std::io::Error) -> Failure {
-    Failure::new(Code::Failed, format_args!("cannot read the input: {error}"))
 }

@@ -9,6 +9,7 @@ mod records;
 mod segments;
 pub mod verify;
 
+use bruit_agent::terminal::failure::{Code, Failure};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -24,4 +25,9 @@ pub struct Found {
     /// The number of bytes that are missing at the end of the datagram, because the capture contains only the beginning
     /// of the packet.
     pub missing: usize,
+}
+
+/// Returns the failure for an input that cannot be read.
+pub(crate) fn unreadable(error: &std::io::Error) -> Failure {
+    Failure::new(Code::Failed, format_args!("cannot read the input: {error}"))
 }

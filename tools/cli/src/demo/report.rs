@@ -5,7 +5,7 @@ use bruit_agent::protocol::view::{Distribution, Pairs};
 use bruit_agent::terminal::output::{BAD, BOLD, Cell, DIM, GOOD, Paint, Table, bytes, micros, three_digits};
 use serde::Serialize;
 
-use crate::commands::stat;
+use crate::figures;
 
 /// One step of the demo and its result.
 #[derive(Debug, Serialize)]
@@ -171,9 +171,9 @@ impl Report {
         };
         let steps = self.steps_table().render(paint);
         section("steps", steps);
-        section("times, each of the worst node", stat::distributions(&self.measured()).render(paint));
+        section("times, each of the worst node", figures::distributions(&self.measured()).render(paint));
         section("traffic", self.traffic_table().render(paint));
-        section("datagrams dropped, in the whole run", stat::drops(&self.drops, paint));
+        section("datagrams dropped, in the whole run", figures::drops(&self.drops, paint));
         let allocations = match self.allocations_after_start {
             Some(0) => paint.paint(GOOD, "0"),
             Some(n) => paint.paint(BAD, &n.to_string()),

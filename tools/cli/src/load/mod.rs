@@ -26,8 +26,11 @@ use bruit_agent::terminal::output::{self, Paint};
 use bruit_agent::terminal::plot;
 use bruit_agent::terminal::progress::Line;
 
+use bruit_agent::protocol::load::Tally;
+use bruit_agent::protocol::measuring::{Ages, Published};
+use cluster::Hosts;
 use cluster::Listed;
-use report::{Outcome, Report};
+use report::Report;
 
 /// The parameters of a load test.
 #[derive(Clone, Copy, Debug)]
@@ -124,4 +127,37 @@ pub fn play(load: &Load, target: &Target, show: &Show) -> Result<Report, Failure
 fn tell(line: &Line, done: u64, all: u64) {
     let [done, all] = [done, all].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
     line.tell(done, all);
+}
+
+/// The measurements of a load test.
+#[derive(Debug)]
+pub struct Measured {
+    /// The names of the agents, if running agents were measured.
+    pub agents: Option<Vec<String>>,
+    /// The time from the first publication until all rumors had arrived, or until the load test stopped waiting for
+    /// them.
+    pub elapsed: Duration,
+    /// How many rumors were published, refused or given up.
+    pub published: Published,
+    /// The sum of the tallies of all nodes, for the time of the load test.
+    pub total: Tally,
+    /// How many rumors each node has received.
+    pub by_node: Vec<u64>,
+    /// How many allocations the event loops of the nodes made, if allocations were counted.
+    pub allocations: Option<u64>,
+    /// The figures of each host, if running agents were measured.
+    pub hosts: Option<Hosts>,
+    /// How many agents were ready to count, but have not reported.
+    pub dropped_out: usize,
+}
+
+/// The results of a load test: the report, and the ages that it summarizes.
+#[derive(Debug)]
+pub struct Outcome {
+    /// All figures that are printed.
+    pub report: Report,
+    /// The ages from the scheduled time until a rumor was read.
+    pub ages: Ages,
+    /// The ages from publication until arrival at an agent, as the nodes estimated them.
+    pub agent_ages: Ages,
 }

@@ -3,47 +3,14 @@
 use std::time::Duration;
 
 use bruit_agent::protocol::load::Tally;
-use bruit_agent::protocol::measuring::{Ages, Published};
 use bruit_agent::protocol::view::{Distribution, Pairs};
 use bruit_agent::terminal::output::{BAD, BOLD, Cell, DIM, DOUBTFUL, PLAIN, Paint, Table, bytes, micros, three_digits};
 use serde::Serialize;
 
 use super::Load;
 use super::cluster::Hosts;
-use crate::commands::stat;
-
-/// The measurements of a load test.
-#[derive(Debug)]
-pub struct Measured {
-    /// The names of the agents, if running agents were measured.
-    pub agents: Option<Vec<String>>,
-    /// The time from the first publication until all rumors had arrived, or until the load test stopped waiting for
-    /// them.
-    pub elapsed: Duration,
-    /// How many rumors were published, refused or given up.
-    pub published: Published,
-    /// The sum of the tallies of all nodes, for the time of the load test.
-    pub total: Tally,
-    /// How many rumors each node has received.
-    pub by_node: Vec<u64>,
-    /// How many allocations the event loops of the nodes made, if allocations were counted.
-    pub allocations: Option<u64>,
-    /// The figures of each host, if running agents were measured.
-    pub hosts: Option<Hosts>,
-    /// How many agents were ready to count, but have not reported.
-    pub dropped_out: usize,
-}
-
-/// The results of a load test: the report, and the ages that it summarizes.
-#[derive(Debug)]
-pub struct Outcome {
-    /// All figures that are printed.
-    pub report: Report,
-    /// The ages from the scheduled time until a rumor was read.
-    pub ages: Ages,
-    /// The ages from publication until arrival at an agent, as the nodes estimated them.
-    pub agent_ages: Ages,
-}
+use super::{Measured, Outcome};
+use crate::figures;
 
 /// The answer to `bruit load --json`.
 #[derive(Debug, Serialize)]
@@ -228,7 +195,7 @@ impl Report {
         let named = [("age", &self.age_us), ("nodes' estimate", &self.agent_age_us)];
         let named = named.into_iter().filter_map(|(name, ages)| Some((name, ages.clone()?)));
         let ages: Pairs<Distribution> = named.collect();
-        let ages = if ages.0.is_empty() { String::new() } else { stat::distributions(&ages).render(paint) + "\n" };
+        let ages = if ages.0.is_empty() { String::new() } else { figures::distributions(&ages).render(paint) + "\n" };
         let figures = self.figures().render(paint);
         let why =
             self.refused_because.as_ref().map_or_else(String::new, |why| format!("\nreason for the refusals: {why}\n"));

@@ -7,7 +7,7 @@ use bruit_agent::terminal::failure::{Code, Failure};
 use bruit_agent::terminal::output::{bytes, three_digits};
 use bruit_sim::plan::{Answer, Binding, Demand, Milestone};
 
-use super::text::small;
+use super::text::{seconds, small};
 
 /// A time limit that the user demands, and the time that the plan reaches.
 struct TimeLimit {
@@ -37,21 +37,6 @@ fn time_limits(demand: &Demand, answer: &Answer) -> Vec<TimeLimit> {
         reached_s,
     });
     detect.into_iter().chain(know).collect()
-}
-
-/// Formats a time for people, with three digits and without trailing zeros after the point.
-pub fn seconds(s: f64) -> String {
-    if s >= 600.0 {
-        return humantime::format_duration(Duration::from_secs(s as u64)).to_string();
-    }
-    let (number, unit) = match s {
-        _ if s >= 1.0 => (s, "s"),
-        _ if s >= 1e-3 || s == 0.0 => (s * 1e3, "ms"),
-        _ => (s * 1e6, "µs"),
-    };
-    let digits = three_digits(number);
-    let short = if digits.contains('.') { digits.trim_end_matches('0').trim_end_matches('.') } else { &digits };
-    format!("{short} {unit}")
 }
 
 /// Returns the text for a demand that can be met: the times that the recommended parameters reach, their cost, and the

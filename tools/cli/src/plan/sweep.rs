@@ -5,10 +5,10 @@ use bruit_sim::plan::{Milestone, PlanError};
 use libm::log10;
 use serde::Serialize;
 
-use super::demand::seconds;
 use super::document::{InputsDoc, PlanDoc};
 use super::figures::Figures;
 use super::inputs::{Demands, Inputs, Timing};
+use super::text::seconds;
 use super::text::{rounds, small, time};
 
 /// The most values in one sweep.

@@ -5,9 +5,9 @@ use bruit_sim::plan::Milestone;
 use bruit_sim::plan::cost::{self, Traffic, UDP_MAX};
 use libm::pow;
 
-use super::demand::seconds;
 use super::figures::{Figures, Times};
 use super::inputs::{Inputs, Timing};
+use std::time::Duration;
 
 /// The smallest share that is printed as 100 %, because printed percentages are rounded.
 const SHOWN_AS_ALL: f64 = 0.999_95;
@@ -289,4 +289,19 @@ fn percent(share: f64) -> String {
 /// Formats a figure that may be very small.
 pub fn small(x: f64) -> String {
     if x == 0.0 || x >= 0.01 { three_digits(x) } else { format!("{x:.1e}") }
+}
+
+/// Formats a time for people, with three digits and without trailing zeros after the point.
+pub fn seconds(s: f64) -> String {
+    if s >= 600.0 {
+        return humantime::format_duration(Duration::from_secs(s as u64)).to_string();
+    }
+    let (number, unit) = match s {
+        _ if s >= 1.0 => (s, "s"),
+        _ if s >= 1e-3 || s == 0.0 => (s * 1e3, "ms"),
+        _ => (s * 1e6, "µs"),
+    };
+    let digits = three_digits(number);
+    let short = if digits.contains('.') { digits.trim_end_matches('0').trim_end_matches('.') } else { &digits };
+    format!("{short} {unit}")
 }

@@ -8,9 +8,9 @@ use bruit_sim::plan::PlanError;
 use bruit_sim::plan::cost::IPV4_UDP;
 use serde::Serialize;
 
-use super::demand::seconds;
 use super::figures::Figures;
 use super::inputs::Inputs;
+use super::text::seconds;
 
 /// The length of a ping or an ack, in bytes of UDP payload.
 const PING_BYTES: f64 = (OVERHEAD + SECTION_HEADER + size_of::<RawPing>()) as f64;

@@ -120,7 +120,9 @@ fn a_time_to_live_goes_on_in_a_backup() {
 fn a_counter_keeps_its_lasting_and_its_expiring_amounts() {
     let (dir, other_dir) = (scratch("export-counters"), scratch("export-counters-again"));
     let ([a], [b]) = (cluster(&dir), cluster(&other_dir));
-    for args in [&["window", "--add", "3", "--ttl", "1h"][..], &["both", "--add", "5"], &["both", "--add", "2", "--ttl", "1h"]] {
+    for args in
+        [&["window", "--add", "3", "--ttl", "1h"][..], &["both", "--add", "5"], &["both", "--add", "2", "--ttl", "1h"]]
+    {
         assert_eq!(a.ask(&[&["set"], args].concat()).code, 0);
     }
     let text = exported(&a).join("\n");
@@ -129,7 +131,8 @@ fn a_counter_keeps_its_lasting_and_its_expiring_amounts() {
     let parts = keys.iter().map(|key| (key["value"].as_str(), key["lasting"].as_str(), key["expires"].is_string()));
     assert_eq!(parts.collect::<Vec<_>>(), [(Some("7"), Some("5"), true), (Some("3"), None, true)]);
 
-    let over = json!({"key": "old", "rule": "counter", "value": "9", "lasting": "4", "expires": "2001-01-01T00:00:00Z"});
+    let over =
+        json!({"key": "old", "rule": "counter", "value": "9", "lasting": "4", "expires": "2001-01-01T00:00:00Z"});
     assert_eq!(imported(&b, &over.to_string()), [1, 0, 0, 0]);
     assert!(exported(&b).contains(&r#"{"key":"old","rule":"counter","value":"4"}"#.to_owned()));
 }

@@ -6,6 +6,7 @@ mod attached;
 mod bursts;
 #[path = "../../../../tests/common/not_run.rs"]
 mod not_run;
+mod reference;
 // These two take longest. By these names, they begin among the first.
 mod cluster_load;
 #[cfg(target_os = "linux")]

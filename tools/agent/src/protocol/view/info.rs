@@ -78,8 +78,6 @@ pub struct Info {
     /// The id of the key that the agent lacks, if it is locked out of its cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_key: Option<String>,
-    /// Always empty: all members speak one version of the protocol.
-    pub older_members: Vec<String>,
     /// The setting `limits.state_value`.
     pub state_value_max: u32,
     /// The data folder. Null if the agent has none.

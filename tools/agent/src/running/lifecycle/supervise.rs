@@ -19,13 +19,13 @@ use super::listening::{Listening, control_paths};
 use super::{reload, restored};
 use crate::config::Settings;
 use crate::protocol::event::{self, Level};
+use crate::running::heap;
 use crate::running::inbox::{Message, Signal};
 use crate::running::log::Log;
 use crate::running::server::gate::Gate;
 use crate::running::server::socket::Sockets;
 use crate::running::server::{self, http};
 use crate::running::state::storage;
-use crate::running::system::heap;
 #[cfg(unix)]
 use crate::running::system::lifeline::Lifeline;
 use crate::running::system::{children, signals, systemd};

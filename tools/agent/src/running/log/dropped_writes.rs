@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::throttle::Entry;
+use super::Entry;
 use crate::protocol::event::Level;
 use crate::terminal::output::count;
 

@@ -24,7 +24,7 @@ use crate::terminal::output::{self, BAD, DIM, DOUBTFUL, PLAIN, Paint};
 use crate::terminal::plain_file;
 use crate::terminal::screen::{indented, printable};
 use recent::Recent;
-use throttle::{Entry, Throttle};
+use throttle::Throttle;
 
 /// The most lines that wait to be written.
 const WAITING_MAX: usize = 256;
@@ -254,6 +254,19 @@ impl<W: Write> Output<W> {
         self.torn = false;
         true
     }
+}
+
+/// A line of the log, before it is formatted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Entry {
+    /// How much attention the line deserves.
+    pub level: Level,
+    /// The name of the event.
+    pub name: String,
+    /// The fields for scripts.
+    pub fields: Vec<(&'static str, Value)>,
+    /// The sentence for people.
+    pub sentence: String,
 }
 
 #[cfg(test)]

@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
-
+use super::Entry;
 use super::dropped_writes::DroppedWrites;
 use crate::protocol::event::Level;
 
@@ -44,19 +43,6 @@ struct Rule {
 const WARNINGS: Rule = Rule { burst: 3, subjects: 16 };
 /// Some suspicions are normal, and one failure of the network causes them for many members.
 const SUSPICIONS: Rule = Rule { burst: 30, subjects: 1_024 };
-
-/// A line of the log, before it is formatted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// How much attention the line deserves.
-    pub level: Level,
-    /// The name of the event.
-    pub name: String,
-    /// The fields for scripts.
-    pub fields: Vec<(&'static str, Value)>,
-    /// The sentence for people.
-    pub sentence: String,
-}
 
 impl Entry {
     /// Returns the kind of trouble that this line reports, or `None` if the line is always written.

@@ -7,7 +7,7 @@ use bruit::net::{Handle, SetTagsError};
 
 use crate::protocol::view;
 use crate::running::convert;
-use crate::running::state::keeping::keep;
+use crate::running::keeping::keep;
 use crate::running::threads::locked;
 use crate::terminal::failure::{Code, Failure};
 

@@ -143,7 +143,7 @@ pub fn info(shared: &Shared) -> Info {
         fence: shared.has_fence.then(|| fence(shared.cx.handle.fence())),
         seal: shared.following.sealing().map(|sealing| seal(&sealing, shared.cx.handle.adopted_key())),
         missing_key: shared.cx.handle.missing_key().map(|key| key.to_string()),
-        older_members: Vec::new(),
+
         state_value_max: shared.value_max,
         storage: storage::described(&shared.cx.handle),
         folding: if answers { folds::described(&shared.cx.handle) } else { None },

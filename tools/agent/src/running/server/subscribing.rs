@@ -17,8 +17,8 @@ use crate::protocol::sockets::Stream;
 use crate::protocol::{Framing, Subscribe};
 use crate::running::clients::rumor_subscriptions::RumorSubscription;
 use crate::running::clients::stream::{send, send_document};
+use crate::running::heap;
 use crate::running::shared::Shared;
-use crate::running::system::heap;
 use crate::terminal::output;
 
 /// The pace of most rumors.

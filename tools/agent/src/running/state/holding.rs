@@ -12,7 +12,6 @@ use bruit::net::{Handle, Surveyed};
 use bruit::wire::Progress;
 use bruit::{NodeId, Phase};
 
-use super::keeping::keep;
 use super::replica::Replica;
 use super::roster::Roster;
 use super::surveys::wait;
@@ -20,6 +19,7 @@ use crate::protocol::state::asked::WaitHeld;
 use crate::protocol::state::documents::{Held, HeldInZone, Unable, Waited};
 use crate::running::clients::asker::Asker;
 use crate::running::convert;
+use crate::running::keeping::keep;
 use crate::running::membership::standing::Electorate;
 
 /// How long to wait for other members to hold a write if the request sets no time limit.

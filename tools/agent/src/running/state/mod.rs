@@ -6,7 +6,7 @@ pub mod bindings;
 mod comparing;
 pub mod folds;
 mod holding;
-pub mod keeping;
+
 mod pipeline;
 mod reading;
 pub mod replica;

@@ -2,13 +2,13 @@
 
 use serde::Serialize;
 
-use super::keeping::{Kept, keep};
 use super::replica::Replica;
 use super::writing::{Made, make_set, make_unset, write_all};
 use crate::protocol::Request;
 use crate::protocol::state::asked;
 use crate::protocol::state::documents::{Unset, Written};
 use crate::running::clients::asker::Asker;
+use crate::running::keeping::{Kept, keep};
 use crate::terminal::failure::Failure;
 
 /// A request that needs nothing but the node: it binds nothing, and waits for no share of the members.

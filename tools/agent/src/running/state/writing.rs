@@ -11,7 +11,6 @@ use bruit::{Class, Refusal, SharedOp, SharedWrite, Span, Write};
 
 use super::bindings::Change;
 use super::holding::Waiting;
-use super::keeping::{Kept, keep};
 use super::replica::Replica;
 use super::roster::Roster;
 use super::{folds, reading};
@@ -20,6 +19,7 @@ use crate::protocol::state::documents::{AttributesSet, Unset, Written};
 use crate::protocol::state::{asked, spelling};
 use crate::running::clients::asker::Asker;
 use crate::running::convert;
+use crate::running::keeping::{Kept, keep};
 
 const TTL_ADVICE: &str =
     "only counters and keys with the merge rule conflict or latest expire; unset this key when its time is over";

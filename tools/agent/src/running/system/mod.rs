@@ -2,7 +2,7 @@
 
 pub mod children;
 pub mod event_program;
-pub mod heap;
+
 #[cfg(unix)]
 pub mod lifeline;
 pub mod signals;

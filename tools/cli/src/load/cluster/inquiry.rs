@@ -15,8 +15,8 @@ use bruit_agent::terminal::progress::Line;
 
 use super::listed::Listed;
 use super::member::{Participant, Silent, joined};
-use crate::commands::set::millis;
 use crate::load::Load;
+use crate::time::millis;
 
 /// If the publishing agent sends no progress report for this long, the load test fails.
 const TELLS_WITHIN: Duration = Duration::from_secs(10);

@@ -23,7 +23,7 @@ use bruit_agent::terminal::output;
 use bruit_agent::terminal::progress::Line;
 
 use super::Load;
-use super::report::{Measured, Outcome};
+use super::{Measured, Outcome};
 use hindrances::Hindrances;
 use hosts::{Host, Overhead};
 use inquiry::Inquiry;

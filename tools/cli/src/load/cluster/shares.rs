@@ -9,8 +9,8 @@ use bruit_agent::terminal::failure::{Code, Failure};
 
 use super::inquiry::Inquiry;
 use super::member::Participant;
-use crate::commands::set::millis;
 use crate::load::Load;
+use crate::time::millis;
 
 /// The pause between two questions whether the publishers have finished, and the time that they get for a reply.
 const ASK_EVERY: Duration = Duration::from_millis(100);

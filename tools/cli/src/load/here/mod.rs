@@ -15,7 +15,7 @@ use bruit_agent::terminal::failure::Failure;
 use bruit_agent::terminal::progress::Line;
 
 use super::Load;
-use super::report::{Measured, Outcome};
+use super::{Measured, Outcome};
 use reader::Readers;
 
 /// The time limit for the nodes to join and to receive a first rumor from each other.

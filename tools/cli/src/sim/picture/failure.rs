@@ -1,10 +1,10 @@
 //! Plots about crashes, and about living members that are declared dead.
 
 use bruit_agent::terminal::plot::{Plot, Style, plot, series};
-use bruit_sim::experiment::lifeguard as blocks;
+
 use bruit_sim::experiment::loss::SAMPLE_EVERY;
 
-use crate::sim::{detect, lifeguard, loss};
+use crate::sim::{detect, loss};
 
 /// Draws the share of crashes that have been noticed, by the time since the crash. For comparison, also draws the
 /// exponential distribution of the time until SWIM first pings a crashed member.
@@ -38,37 +38,4 @@ pub fn group(loss::Results { setup, report }: &loss::Results) -> Plot {
     let loss = f64::from(setup.base.link.loss_permille) / 10.0;
     let title = format!("{} nodes join one after the other, loss {loss} %", setup.base.nodes);
     plot(title, "seconds since the first start".to_owned(), "members never declared failed", all)
-}
-
-/// Draws the false positives by the number of blocked members. There is one curve for each of the compared protocols.
-pub fn false_positives(lifeguard::Results { setup, report }: &lifeguard::Results) -> Plot {
-    let curve = |row: &blocks::RowReport| {
-        let mut points: Vec<(f64, f64)> = Vec::new();
-        for cell in &row.cells {
-            let (members, wrong) =
-                (f64::from(cell.blocks.members), cell.runs.iter().map(|r| r.false_positives).sum::<u64>());
-            match points.iter_mut().find(|(x, _)| *x == members) {
-                Some((_, y)) => *y += wrong as f64,
-                None => points.push((members, wrong as f64)),
-            }
-        }
-        series(row.row.name(), points, Style::Dots)
-    };
-    let all = report.rows.iter().map(curve).collect();
-    let title = format!("{} members, some of which are blocked repeatedly", setup.base.nodes);
-    Plot { log_y: true, ..plot(title, "blocked members".to_owned(), "false positives", all) }
-}
-
-/// Draws the time until a blocked member is detected against the number of false positives. There is one dot for each
-/// of the compared protocols.
-pub fn latency(lifeguard::Results { setup, report }: &lifeguard::Results) -> Plot {
-    let dot = |row: &blocks::RowReport| {
-        let wrong = row.total(|run| run.false_positives) as f64;
-        let found = row.times(|run| &run.first_detected_ms);
-        let points = if found.count > 0 { vec![(wrong, found.p50 / 1e3)] } else { Vec::new() };
-        series(row.row.name(), points, Style::Dots)
-    };
-    let all = report.rows.iter().map(dot).collect();
-    let title = format!("{} members, some of which are blocked repeatedly", setup.base.nodes);
-    Plot { log_x: true, ..plot(title, "false positives".to_owned(), "seconds until the first detection, p50", all) }
 }

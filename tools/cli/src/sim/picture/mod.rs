@@ -6,19 +6,19 @@ mod failure;
 mod membership;
 mod mongering;
 mod rumors;
-mod spread;
-mod steady;
 
 use bruit_agent::terminal::plot::{Series, Style, series};
 use bruit_sim::experiment::Moment;
 
 pub use aggregate::averaging;
-pub use failure::{detection, false_positives, group, latency};
+pub use failure::{detection, group};
 pub use membership::{join_storm, partition};
 pub use mongering::residue;
 pub use rumors::left_to_repair;
-pub use spread::{by_size, coverage};
-pub use steady::{idle_bytes, idle_work};
+
+pub use super::lifeguard::picture::{false_positives, latency};
+pub use super::spread::picture::{by_size, coverage};
+pub use super::steady::picture::idle_bytes;
 
 /// Returns the curve of a figure over time, in seconds. Its band shows the lowest and the highest value of all runs.
 fn over_time(name: &str, moments: &[Moment], scale: f64) -> Series {

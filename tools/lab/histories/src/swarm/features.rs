@@ -4,7 +4,8 @@ use bruit::Span;
 use bruit::internals::Rng;
 use bruit_sim::Build;
 
-use super::plan::{Plan, one_of};
+use super::one_of;
+use super::plan::Plan;
 use crate::check::Coverage;
 
 /// The fewest members of a large zone.

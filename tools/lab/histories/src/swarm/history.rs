@@ -10,7 +10,8 @@ use bruit::{Config, Limits, Profile, Span};
 use bruit_sim::{Latency, Link};
 
 use super::features::Features;
-use super::plan::{Plan, Size, one_of};
+use super::one_of;
+use super::plan::{Plan, Size};
 use super::scenes::Scenes;
 use super::share::Share;
 use super::stage::Load;

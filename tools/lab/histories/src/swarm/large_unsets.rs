@@ -4,7 +4,7 @@ use bruit::internals::Rng;
 use bruit::{Class, MergeRule, Span};
 
 use super::history::History;
-use super::plan::one_of;
+use super::one_of;
 use super::{Share, SharedDeed, Step};
 
 /// One in this many histories about shared keys has short values.

@@ -54,6 +54,7 @@ use bruit::Span;
 use bruit_sim::experiment::{Progress, Runs};
 
 use crate::check::{Coverage, Violation};
+use bruit::internals::Rng;
 
 /// The maximum number of failed plans that a search shortens.
 const SHORTENED_MAX: usize = 3;
@@ -143,4 +144,12 @@ fn shorten(seed: u64, size: Size, violation: &Violation) -> Option<Shorter> {
     let played = history.play(None);
     let violation = played.found.into_iter().find(|found| found.rule() == violation.rule())?;
     Some(Shorter { violation, script: played.script })
+}
+
+/// The longest lease of a key, in seconds.
+const LEASE_MAX_S: u64 = 30;
+
+/// Returns a random element of a list.
+fn one_of<T: Clone>(rng: &mut Rng, list: &[T]) -> T {
+    list[rng.below(list.len() as u32) as usize].clone()
 }

@@ -10,14 +10,12 @@ use bruit_sim::{Death, Latency, Link};
 
 use super::deed::{Deed, SharedDeed};
 use super::step::Step;
+use super::{LEASE_MAX_S, one_of};
 
 /// The number of seed nodes, through which all other nodes join. Seed nodes never change their address, no other
 /// process takes their names, and all of them run at the end of each plan. Otherwise two groups of nodes might know no
 /// valid address of each other, and no protocol could bring them together.
 pub(super) const SEEDS: u32 = 2;
-
-/// The longest lease of a key, in seconds.
-pub(super) const LEASE_MAX_S: u64 = 30;
 
 /// The longest pause between two actions, in milliseconds. In most plans, nodes forget dead members and removed keys
 /// within this time.
@@ -126,11 +124,6 @@ impl Plan {
         let joins = self.steps.iter().filter(|(_, step)| matches!(step, Step::Join(_) | Step::Namesake(..)));
         self.nodes + joins.count() as u32
     }
-}
-
-/// Returns a random element of a list.
-pub(super) fn one_of<T: Clone>(rng: &mut Rng, list: &[T]) -> T {
-    list[rng.below(list.len() as u32) as usize].clone()
 }
 
 /// Draws the parts of a plan one after the other, and remembers the effects of the actions drawn so far.

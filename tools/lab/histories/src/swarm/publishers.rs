@@ -13,7 +13,8 @@ use bruit::internals::wire::Mode;
 use bruit::{Class, Config, Limits, Profile, RumorStart, Span};
 use bruit_sim::{Death, Latency, Link};
 
-use super::plan::{Plan, Size, one_of};
+use super::one_of;
+use super::plan::{Plan, Size};
 use super::step::Step;
 
 /// The number of the host through which all others join. It never goes down.

@@ -13,7 +13,8 @@ use bruit::{Class, Config, Limits, MergeRule, Profile, Span};
 use bruit_sim::{Death, Latency, Link};
 
 use super::deed::{Deed, SharedDeed};
-use super::plan::{Plan, SEEDS, Size, one_of};
+use super::one_of;
+use super::plan::{Plan, SEEDS, Size};
 use super::step::Step;
 
 /// The number of probe intervals in which a write reaches all members, and a new process gets all keys.

@@ -7,7 +7,7 @@ use bruit::internals::Rng;
 use bruit::{Class, Limits, MergeRule, Span};
 
 use super::deed::SharedDeed;
-use super::plan::{LEASE_MAX_S, one_of};
+use super::{LEASE_MAX_S, one_of};
 
 /// The most additions to one counter: 3 to this power fits into an `i64`.
 const ADDITIONS_MAX: u32 = 39;

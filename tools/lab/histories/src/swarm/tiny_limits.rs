@@ -5,7 +5,7 @@ use bruit::{Class, Span};
 
 use super::deed::Deed;
 use super::history::History;
-use super::plan::one_of;
+use super::one_of;
 use super::step::Step;
 
 /// Gives the limits random numbers of their own.

@@ -11,7 +11,8 @@ use super::peer::Peer;
 use super::{Carrier, Hosts, PATIENCE, System};
 use crate::burst::{Burst, Heard, Outcome};
 use crate::folder::Folder;
-use crate::{encryption, interrupt, network};
+use crate::tool;
+use crate::{encryption, interrupt};
 
 /// A publisher and its subscribers.
 pub(super) struct Embedded {
@@ -67,7 +68,7 @@ pub(super) fn make_secrets(system: System, publishers: &[SocketAddr]) -> Result<
     );
     let [key, certificate] = ["tls.key", "tls.crt"].map(|file| folder.path().join(file).display().to_string());
     let args: Vec<_> = request.split(' ').chain(["-keyout", &key, "-out", &certificate]).collect();
-    network::run("openssl", &args, "").map_err(|failure| failure.advise("TLS needs Debian's package `openssl`"))?;
+    tool::run("openssl", &args, "").map_err(|failure| failure.advise("TLS needs Debian's package `openssl`"))?;
     Ok(folder)
 }
 

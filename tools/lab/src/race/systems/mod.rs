@@ -22,8 +22,9 @@ pub(crate) use serf::Serf;
 
 use super::SIZE;
 use crate::burst::{Burst, Outcome};
+use crate::interrupt;
+use crate::tool;
 use crate::views::ViewReport;
-use crate::{interrupt, network};
 
 /// How long a cluster may take to form, or a program to answer.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
@@ -108,7 +109,7 @@ impl System {
             }
         };
         let Some(path) = path else { return Ok(None) };
-        let printed = network::run(&path.to_string_lossy(), &["--version"], "");
+        let printed = tool::run(&path.to_string_lossy(), &["--version"], "");
         let printed = printed.map_err(|failure| failure.advise(format_args!("{remedy}, or correct {flag}")))?;
         Ok(Some(Program { path, version: printed.lines().next().unwrap_or_default().to_owned() }))
     }

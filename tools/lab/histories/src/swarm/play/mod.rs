@@ -14,10 +14,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use bruit::{Instant, Limits, Node, Phase, Span};
 use bruit_sim::{Death, HostId, Link};
 
+use super::LEASE_MAX_S;
 use super::features::Features;
 use super::history::History;
 use super::orderly::OrderlyValues;
-use super::plan::{LEASE_MAX_S, Plan, SEEDS};
+use super::plan::{Plan, SEEDS};
 use super::script::Transcript;
 use super::script::words::{build_options, key_numbers, link_options, or_none, time};
 use super::share::Arguments;

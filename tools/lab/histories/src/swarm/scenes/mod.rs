@@ -17,7 +17,8 @@ use bruit::{Class, MergeRule, Span};
 use bruit_sim::Death;
 
 use super::features::Features;
-use super::plan::{Plan, SEEDS, one_of};
+use super::one_of;
+use super::plan::{Plan, SEEDS};
 use super::stage::Load;
 use super::step::{Step, Ways};
 

@@ -1,6 +1,8 @@
 //! `bruit sim lifeguard`: compares SWIM, each part of Lifeguard, and bruit. Some members are blocked (they stop
 //! responding) now and then, and the others are healthy.
 
+pub mod picture;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,7 +18,7 @@ use super::document::{Json, Object, seconds};
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed, list};
 use super::rows::time;
-use super::{picture, runner};
+use super::runner;
 
 /// Some members are blocked now and then: false positives under SWIM, Lifeguard and bruit
 #[derive(Debug, clap::Args)]

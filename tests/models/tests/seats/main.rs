@@ -7,7 +7,7 @@ mod cluster;
 mod network;
 mod promises;
 #[allow(dead_code, reason = "the model calls only a part of the included files")]
-#[path = "../../../src/fences/seats/mod.rs"]
+#[path = "../../../../src/fences/seats/mod.rs"]
 mod seats;
 mod types;
 

@@ -1,5 +1,7 @@
 //! `bruit sim steady`: measures the cost of a cluster in which nothing happens.
 
+pub mod picture;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ use super::document::Object;
 use super::heading::{heading, loss, nodes, runs};
 use super::help_defaults::{HelpDefaults, as_typed};
 use super::rows::{Column, Rows, size, table};
-use super::{picture, runner};
+use super::runner;
 
 /// A quiet cluster: datagrams, bytes and processor time per node and second
 #[derive(Debug, clap::Args)]

@@ -1,5 +1,7 @@
 //! `bruit sim spread`: measures how fast one update reaches all nodes, and compares the result with theory.
 
+pub mod picture;
+
 use std::path::PathBuf;
 
 use bruit::Profile;
@@ -15,7 +17,7 @@ use super::document::{Json, Object, share};
 use super::heading::{heading, loss, nodes, percent, runs};
 use super::help_defaults::HelpDefaults;
 use super::rows::size;
-use super::{picture, runner};
+use super::runner;
 
 /// One update spreads: the number of rounds until all nodes know it, and the cost
 #[derive(Debug, clap::Args)]

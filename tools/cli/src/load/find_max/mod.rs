@@ -5,6 +5,8 @@
 //! In this process, each step starts new nodes, so that an overloaded step does not affect the next one. In a running
 //! cluster, a step waits until the publisher has room for rumors again.
 
+mod picture;
+
 use std::cell::OnceCell;
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ use bruit_agent::terminal::plot;
 use serde::Serialize;
 
 use super::report::Report;
-use super::{Load, Show, Target, picture};
+use super::{Load, Show, Target};
 
 /// The lowest rate that the search may try is the first rate divided by this number.
 const FALL_MAX: u32 = 64;
