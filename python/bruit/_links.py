@@ -12,9 +12,9 @@ import socket
 import stat
 import threading
 import weakref
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from ._client import Connection, Line, Refused
 from ._log import Log
@@ -32,6 +32,8 @@ _WAIT_MAX = 2**31 // 1000
 # The time within which most answers come.
 _BRIEF_WAIT_MS = 50
 _DECODER = json.JSONDecoder()
+_Given = TypeVar("_Given")
+_Answer = TypeVar("_Answer")
 
 
 class Link(Connection):
@@ -218,19 +220,20 @@ class Links:
 
     def request(self, cmd: str, **fields: Any) -> Line:
         """Sends a request that the agent answers at once."""
-        with self.borrow() as link:
-            return link.exchange(cmd, fields)
+        return self._on_idle_link(Link.exchange, cmd, fields)
 
-    @contextlib.contextmanager
-    def borrow(self) -> Iterator[Link]:
-        """Lends a connection for requests that the agent answers at once."""
+    def request_all(self, cmd: str, requests: Iterable[Line]) -> list[Line]:
+        """Sends many such requests, without waiting for each answer."""
+        return self._on_idle_link(Link.request_all, cmd, requests)
+
+    def _on_idle_link(self, call: Callable[[Link, str, _Given], _Answer], cmd: str, given: _Given) -> _Answer:
         if self._log is not None:
             self._log.catch_up()
         pool = self._pool()
         with pool.turns:
             link = pool.take_idle() or self.open()
             try:
-                yield link
+                return call(link, cmd, given)
             finally:
                 pool.idle.append(link)
 

@@ -208,8 +208,7 @@ class Node:
             raise TypeError("keys must be a list of keys; call owners() for a single one")
         among = {"tags": dict(tags or {}), "attributes": dict(attributes or {}), "skip_suspects": skip_suspects}
         requests = [{"count": count, **encode("key", key), **among} for key in keys]
-        with self._links.borrow() as link:
-            answers = link.request_all("owner", requests)
+        answers = self._links.request_all("owner", requests)
         return [[Owner(it["name"], it["addr"], it["zone"]) for it in answer["owners"]] for answer in answers]
 
     # Shared keys
@@ -262,8 +261,7 @@ class Node:
             raise TypeError(f"values must be a dict, not {type(values).__name__}")
         same = {"ttl_ms": None if ttl is None else _millis(ttl), "rule": rule, "quick": True, "brief": True}
         requests = [{"key_hex": self._writable(key).hex(), **encode("value", it), **same} for key, it in values.items()]
-        with self._links.borrow() as link:
-            link.request_all("set", requests)
+        self._links.request_all("set", requests)
 
     def add(self, key: str, amount: int = 1, *, ttl: float | None = None) -> None:
         """Adds to a counter. The amount can be negative.
