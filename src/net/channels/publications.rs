@@ -7,6 +7,7 @@
 //! An urgent rumor does not wait behind a backlog of others. While the node has more of a class than the members take, the
 //! *gate* of that class is closed, and its publishers wait outside. So the queue is soon empty. If that takes long,
 //! as behind a slow link, the gate lets one rumor pass for every two that leave. So a publisher moves while the link does.
+//! A gate closes only when the loop has seen the backlog, so bulk rumors also enter the queue in small portions.
 
 use core::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
 use core::sync::atomic::{AtomicBool, AtomicU64};
@@ -32,6 +33,9 @@ use crate::wire::{Contents, RUMOR_HEAD, rumor_len, write_rumor};
 const NEW_CLASS: u8 = 0x7f;
 /// The number of bytes that the loop takes out of the ring at once, beyond the longest rumor.
 const STAGED: usize = 16 << 10;
+
+/// The number of bytes of bulk rumors after which the next one waits until the node has accepted them all.
+const BULK_PORTION: usize = 32 << 10;
 
 /// A gate that has been closed for this long lets some rumors pass.
 const PASSES_AFTER: Span = Span::millis(500);
@@ -84,6 +88,9 @@ struct Writing {
     heading: Heading,
     /// Room for one publication, which enters the ring as a whole.
     draft: Box<[u8]>,
+    /// The sequence number of the last bulk rumor, and the bytes of its portion.
+    last_bulk: u64,
+    portion: usize,
 }
 
 /// The handles' side of the queue. They take turns with a lock, which the event loop only tries, and only for the rumors of workers.
@@ -122,7 +129,8 @@ pub(crate) struct Publications {
 pub(crate) fn publications(slots: usize, limits: &Limits) -> (Publisher, Publications) {
     let (common, reserve) = (Arc::<Common>::default(), reserve(slots, limits));
     let (producer, ring) = RingBuffer::new(slots * slot_len(limits) + reserve);
-    let writing = Writing { ring: producer, heading: FIRST_HEADING, draft: vec![0; slot_len(limits)].into() };
+    let draft = vec![0; slot_len(limits)].into();
+    let writing = Writing { ring: producer, heading: FIRST_HEADING, draft, last_bulk: 0, portion: 0 };
     let writing = CachePadded::new(ready_mutex(writing));
     let publisher = Publisher { common: Arc::clone(&common), writing, reserve, len_max: payload_max(limits) };
     let (staged, batch_max) = (vec![0; STAGED + slot_len(limits)].into(), batch_max(limits));
@@ -207,7 +215,13 @@ impl Locked<'_> {
     /// Queues a publication that has passed its gate. Returns its sequence number, or `None` if there is no room.
     #[inline]
     pub(crate) fn put(&mut self, &Publication { topic, class, payload }: &Publication<'_>) -> Option<u64> {
-        let Writing { ring, heading, draft } = &mut *self.writing;
+        let Writing { ring, heading, draft, last_bulk, portion } = &mut *self.writing;
+        if class == Class::Bulk && *portion >= BULK_PORTION {
+            if !self.publisher.is_taken(*last_bulk) {
+                return None;
+            }
+            *portion = 0;
+        }
         let mut len = 0;
         if class != heading.class {
             draft[..RUMOR_HEAD].copy_from_slice(&[class as u8, NEW_CLASS]);
@@ -223,6 +237,10 @@ impl Locked<'_> {
         last.store(sequence, Release);
         ring.push_entire_slice(&draft[..len]).ok()?;
         *heading = Heading { topic, class };
+        if class == Class::Bulk {
+            (*last_bulk, *portion) = (sequence, *portion + len);
+        }
+
         Some(sequence)
     }
 }
@@ -290,6 +308,7 @@ impl Publications {
     pub(crate) fn remove_first(&mut self, count: u8, len: usize, topic: Topic) {
         self.begin += len;
         self.heading.topic = topic;
+        self.has_more_room |= self.heading.class == Class::Bulk;
         self.common.published.store(self.published() + u64::from(count), Release);
     }
 
@@ -382,6 +401,19 @@ mod tests {
                 put(&publisher, class, b"").is_ok()
             };
             assert_eq!((0..99).take_while(is_accepted).count(), 8);
+        }
+    }
+
+    #[test]
+    fn an_urgent_rumor_finds_at_most_one_portion_of_bulk_in_the_queue() {
+        let (publisher, mut publications) = publications(1_024, &Limits::default());
+        for _ in 0..3 {
+            assert_eq!((0..999).take_while(|_| put(&publisher, Class::Bulk, &[0; 1_024]).is_ok()).count(), 32);
+            assert!(put(&publisher, Class::Urgent, b"").is_ok());
+            while let Some((_, contents)) = publications.first() {
+                let (count, len, topic) = (contents.count, contents.bytes.len(), contents.last_topic());
+                publications.remove_first(count, len, topic);
+            }
         }
     }
 
