@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bruit::net::{CommandError, Delivery, Handle, Incoming, Subscription, Worker};
 use bruit::testing::Network;
-use bruit::{Class, MergeRule, Notice, Order, Refusal, Topic};
+use bruit::{Class, Config, MergeRule, Notice, Order, Params, Refusal, Topic};
 
 use crate::common::in_memory::{agree, in_memory, start};
 use crate::common::waiting::{PATIENCE, until};
@@ -130,7 +130,11 @@ fn additions_wait_until_the_node_is_ready_and_can_expire() {
 
 #[test]
 fn a_rumor_does_not_overtake_the_view_of_a_worker() {
-    let (_network, [a, b]) = in_memory(["a", "b"]);
+    // Writes beyond the budget for eager pushes wait for a gossip round, and rumors may then pass them on the network.
+    let config = Config { eager_per_second: 10_000, datagrams_per_second: 100_000, ..bruit::testing::config() };
+    let (network, params) = (Network::new(), Params::try_from(config).expect("valid"));
+    let [a, b] = ["a", "b"].map(|name| network.builder(name).params(params.clone()).start().expect("it starts"));
+    agree([&a, &b]);
     let mut worker = b.worker().expect("room");
     let subscription = || Subscription::to_all().order(Order::Origin);
     let mut rumors = b.subscriber(subscription()).expect("room");

@@ -325,11 +325,10 @@ fn expired_values_do_not_uncover_earlier_ones() {
 }
 
 #[test]
-fn only_whole_values_have_a_time_to_live() {
+fn only_whole_values_and_counters_have_a_time_to_live() {
     let (mut world, hosts) = replicas(13, 3, &Config::default(), 0);
     let max = with(MergeRule::Max, set("m", "1"));
     for (write, rule) in [
-        (op("n", SharedOp::Add(1)), MergeRule::Counter),
         (op("s", SharedOp::Insert(b"x")), MergeRule::Set),
         (op("k", SharedOp::Unset), MergeRule::Conflict),
         (max, MergeRule::Max),

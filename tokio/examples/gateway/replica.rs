@@ -29,8 +29,8 @@ pub struct Replica {
     pub limit: Limit,
     /// The back ends.
     pub backends: Backends,
- /// One for each thread of the runtime, so one is always free.
- workers: Vec<Mutex<Worker>>,
+    /// One for each thread of the runtime, so one is always free.
+    workers: Vec<Mutex<Worker>>,
 }
 
 impl Replica {

@@ -595,11 +595,10 @@ fn invalid_state_commands_are_explained() {
         let out = a.ask(args);
         assert_eq!((out.code, out.stderr.contains(said)), (1, true), "{args:?}: {out:?}");
     }
-    let usage: [&[&str]; 14] = [
+    let usage: [&[&str]; 13] = [
         &["set", "", "x"],
         &["set", "k"],
         &["set", "k", "x", "--add", "1"],
-        &["set", "n", "--add", "1", "--ttl", "1s"],
         &["set", "s", "--insert", "x", "--ttl", "1s"],
         &["set", "k", "x", "--ttl", "50days"],
         &["set", "k", "x", "--mine", "--ttl", "50days"],
