@@ -130,12 +130,17 @@ impl Value {
 
     /// Whether an agent holds this value already. `ttl_ms` is the time to live of the key's last write.
     fn is_held_as(&self, held: &Self, ttl_ms: Option<u64>) -> bool {
-        self.bytes == held.bytes
-            && match (self.expiry, held.expiry) {
-                (Expiry::At(one), Expiry::At(other)) => one.abs_diff(other) <= EXPIRY_TOLERANCE_MS,
-                (Expiry::After(ms), Expiry::At(_)) => ttl_ms == Some(ms),
-                (one, other) => one == other,
-            }
+        self.bytes == held.bytes && self.expiry.is_held_as(held.expiry, ttl_ms)
+    }
+}
+
+impl Expiry {
+    fn is_held_as(self, held: Self, ttl_ms: Option<u64>) -> bool {
+        match (self, held) {
+            (Self::At(one), Self::At(other)) => one.abs_diff(other) <= EXPIRY_TOLERANCE_MS,
+            (Self::After(ms), Self::At(_)) => ttl_ms == Some(ms),
+            (one, other) => one == other,
+        }
     }
 }
 
@@ -152,9 +157,9 @@ impl Planner<'_> {
     fn ops<'a>(&self, entry: &'a Entry, present: Option<&HeldKey>) -> Result<Ops<'a>, String> {
         let (wanted, held) = (entry.content.rule(), present.and_then(|present| present.content.rule()));
         match (&entry.content, present.map(|present| &present.content)) {
-            (Content::Counter(wanted), None) => self.counter(*wanted, None),
-(Content::Counter(wanted), Some(Content::Counter(present))) => self.counter(*wanted, Some(*present)),
-(Content::Set(elements), None) => self.set(elements, None),
+            (Content::Counter(wanted), None) => self.counter(*wanted, None, None),
+            (Content::Counter(wanted), Some(Content::Counter(held))) => self.counter(*wanted, Some(*held), present.and_then(|key| key.ttl_ms)),
+            (Content::Set(elements), None) => self.set(elements, None),
             (Content::Set(elements), Some(Content::Set(now))) => self.set(elements, Some(now)),
             (Content::Values { values, .. }, None | Some(Content::Values { .. }))
                 if wanted.is_none() || held.is_none() || wanted == held =>
@@ -174,7 +179,7 @@ impl Planner<'_> {
         }
     }
 
-    fn counter<'a>(&self, wanted: Counter, present: Option<Counter>) -> Result<Ops<'a>, String> {
+    fn counter<'a>(&self, wanted: Counter, present: Option<Counter>, ttl_ms: Option<u64>) -> Result<Ops<'a>, String> {
         let Some(wanted) = wanted.at(self.now) else { return Ok(Vec::new()) };
         self.check_expiry(wanted.expiry)?;
         let last = Op::Total(wanted.total, wanted.expiry);
@@ -184,7 +189,9 @@ impl Planner<'_> {
         };
         // One addition changes either the amount that lasts, or the one that expires.
         let has_same_end = wanted.in_the_end() == present.in_the_end();
-        let is_reached = if wanted.expiry == Expiry::Never { present.expiry == Expiry::Never } else { has_same_end };
+        // None changes the time at which the amounts of other writers expire.
+        let has_same_time = present.expiry == Expiry::Never || wanted.expiry.is_held_as(present.expiry, ttl_ms);
+        let is_reached = has_same_time && (wanted.expiry == Expiry::Never || has_same_end);
         if !is_reached {
             return Err(
                 "is a counter that expires otherwise in the cluster than in the file; `bruit unset` the key first"

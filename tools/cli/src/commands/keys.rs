@@ -1,5 +1,6 @@
 //! `bruit keys`: lists all keys that an agent holds.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::sync::mpsc::channel;
 
@@ -90,13 +91,16 @@ fn row(key: &Key) -> Vec<Cell> {
     let down = key.owner_state.as_deref().is_none_or(|state| state == "dead" || state == "left");
     let owner = match &key.owner {
         Some(owner) => Cell::new(if down { DOUBTFUL } else { PLAIN }, owner.clone()),
-        None => output::count(key.writers.len(), "writer").into(),
+        None => {
+            let writers: BTreeSet<_> = key.writers.iter().map(|writer| (&writer.writer_id, writer.life)).collect();
+            output::count(writers.len(), "writer").into()
+        }
     };
     let version = match (key.life, key.version) {
         (Some(generation), Some(version)) => format!("{generation}.{version}"),
         _ => "-".to_owned(),
     };
-    let left = key.ttl_ms.map(|ttl| micros(ttl.saturating_sub(key.age_ms.unwrap_or(0)).saturating_mul(1_000)));
+    let left = left_ms(key).map(|left| micros(left.saturating_mul(1_000)));
     vec![
         shown(&key.key, key.key_hex.as_deref()).into(),
         Cell::new(if key.conflict { BAD } else { PLAIN }, shortened(&value(key))),
@@ -106,6 +110,13 @@ fn row(key: &Key) -> Vec<Cell> {
         key.age_ms.map_or_else(|| "-".to_owned(), |age| micros(age.saturating_mul(1_000))).into(),
         left.unwrap_or_else(|| "-".to_owned()).into(),
     ]
+}
+
+/// Returns the time until a key expires. A counter does so with its last amount.
+fn left_ms(key: &Key) -> Option<u64> {
+    let left = key.ttl_ms?.saturating_sub(key.age_ms.unwrap_or(0));
+    let mut amounts = key.writers.iter().filter(|writer| !writer.absent && key.rule.as_deref() == Some("counter"));
+    amounts.try_fold(left, |left, amount| Some(left.max(amount.left_ms?)))
 }
 
 fn kind(key: &Key) -> String {

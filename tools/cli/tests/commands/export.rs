@@ -130,6 +130,17 @@ fn a_counter_keeps_its_lasting_and_its_expiring_amounts() {
     let keys: Vec<Value> = exported(&b).iter().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     let parts = keys.iter().map(|key| (key["value"].as_str(), key["lasting"].as_str(), key["expires"].is_string()));
     assert_eq!(parts.collect::<Vec<_>>(), [(Some("7"), Some("5"), true), (Some("3"), None, true)]);
+    let listed = b.ask(&["keys"]).stdout;
+    let row = |key| listed.lines().find(|line| line.starts_with(key)).expect("a row").trim_end();
+    assert!(
+        row("both").contains("1 writer ") && row("both").ends_with('-') && !row("window").ends_with('-'),
+        "{listed}"
+    );
+
+    let lasts = |ttl| json!({"key": "k", "rule": "counter", "value": "5", "ttl": ttl}).to_string();
+    assert_eq!((imported(&b, &lasts("1h")), imported(&b, &lasts("1h"))), ([1, 0, 0, 0], [0, 0, 1, 0]));
+    let refused = b.ask(&["import", &file_in(&dir, "longer.jsonl", &lasts("2h"))]);
+    assert!(refused.code != 0 && refused.stderr.contains("expires otherwise"), "{refused:?}");
 
     let over =
         json!({"key": "old", "rule": "counter", "value": "9", "lasting": "4", "expires": "2001-01-01T00:00:00Z"});

@@ -578,13 +578,14 @@ fn invalid_state_commands_are_explained() {
     done(&a, &["set", "n", "--add", "1"]);
     let value = "v".repeat(1_025);
     done(&a, &["set", "v", &value[1..], "--mine"]);
-    let cases: [(&[&str], &str); 11] = [
+    let cases: [(&[&str], &str); 12] = [
         (&["set", "none", "x", "--rule", "counter"], "a counter takes --add"),
         (&["set", &longer, "x"], "65 bytes; it can have 1 to 64"),
         (&["set", "v", &value, "--mine"], "1025 bytes, and the limit for this key is 1024"),
         (&["set", "n", "x"], "has the merge rule counter"),
         (&["set", "n", "x", "--rule", "max"], "has the merge rule counter"),
         (&["set", "m", "1", "--rule", "max", "--ttl", "1s"], "the merge rule max cannot have a time to live"),
+        (&["set", "new", "1", "--rule", "counter", "--ttl", "1s"], "a counter takes --add"),
         (&["get", "none"], "there is no shared key `none`"),
         (&["get", "none", "--of", "nobody"], "no member is called `nobody`"),
         (&["unset", "none"], "bruit keys --shared"),

@@ -99,7 +99,9 @@ pub(super) fn write_all(replica: &Replica, requests: &[&asked::Set]) -> Vec<Resu
         let (outcome, write) = outcomes.next().expect("each write has an outcome");
         let outcome = outcome.map_err(|error| match error {
             // The key may not exist: the request itself has named this rule.
-            CommandError::Refused(Refusal::OtherRule { rule }) if write.rule == Some(rule) && write.ttl.is_none() => {
+            CommandError::Refused(Refusal::OtherRule { rule })
+                if write.rule == Some(rule) && (write.ttl.is_none() || rule == bruit::MergeRule::Counter) =>
+            {
                 Failure::new(Code::Failed, format!("this write does not fit the merge rule {}", rule.name()))
                     .advise("a counter takes --add, a set takes --insert or --remove, and the other rules take a value")
             }
