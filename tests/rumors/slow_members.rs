@@ -194,7 +194,7 @@ struct Count {
     last: u64,
 }
 
-/// What each host has got from each origin, and whom it has suspected.
+/// The rumors that each host has got from each origin, and the members that it has suspected.
 #[derive(Default)]
 struct Counts {
     of: BTreeMap<(HostId, NodeId), Count>,

@@ -35,7 +35,7 @@ use crate::types::{Class, Phase, Topic};
 /// # }
 /// ```
 ///
-/// A worker does not keep the node from ending. What it has queued counts even after it is dropped.
+/// A worker does not keep the node from ending. Its queued additions and rumors count even after it is dropped.
 pub struct Worker {
     view: LatestView,
     outbox: Outbox,

@@ -1,4 +1,4 @@
-//! What an agent has measured on the way to one member. It is a part of each document that lists members.
+//! The measured figures of the link to one member. They are a part of each document that lists members.
 
 use serde::{Deserialize, Serialize};
 

@@ -30,7 +30,7 @@ pub struct RumorSubscriptions {
     is_cut: AtomicBool,
 }
 
-/// What a client's thread has last said about it.
+/// The last report of a client's thread about the client.
 #[derive(Debug)]
 struct Client {
     topic: Option<Topic>,
