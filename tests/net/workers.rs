@@ -122,9 +122,13 @@ fn additions_wait_until_the_node_is_ready_and_can_expire() {
     let b = network.builder("b").start().expect("it starts");
     let mut worker = b.worker().expect("room");
     worker.add("n", 5).expect("it is queued");
-    worker.add_with_ttl("n", 7, Duration::from_secs(3)).expect("it is queued");
+    worker.add_with_ttl("n", 7, PATIENCE * 2).expect("it is queued");
+    // It is long enough for `Handle::add` to give up.
+    assert_eq!(b.add("n", 1), Err(CommandError::Refused(Refusal::NotJoined)));
+    std::thread::sleep(bruit::testing::config().revive_interval * 6);
     network.heal();
     until("both count", || sum(&a, "n") == 12);
+    worker.add_with_ttl("n", 1, Duration::from_millis(100)).expect("it is queued");
     until("one has expired", || sum(&a, "n") == 5 && sum(&b, "n") == 5);
 }
 
@@ -149,4 +153,16 @@ fn a_rumor_does_not_overtake_the_view_of_a_worker() {
             assert_eq!(worker.view().get("config").and_then(|it| it.as_str()), Some(&*version));
         }
     }
+}
+
+#[test]
+fn a_node_that_never_joins_reports_the_additions_that_have_waited() {
+    let (network, [_a]) = in_memory(["a"]);
+    network.isolate("a");
+    let b = start(&network, "b");
+    b.worker().expect("room").add("n", 5).expect("it is queued");
+    let _unconfirmed = b.shutdown(Duration::from_secs(1));
+    assert!(b.wait_stopped(PATIENCE));
+    let is_report = |incoming| matches!(incoming, Incoming::Notice(Notice::AdditionsRefused { amount: 5, .. }));
+    assert!(std::iter::from_fn(|| b.try_next()).any(is_report));
 }

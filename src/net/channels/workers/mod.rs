@@ -19,7 +19,7 @@ use crate::node::Node;
 use crate::rumors::Publication;
 use crate::rumors::publish::payload_max;
 use crate::state::{SharedOp, SharedWrite};
-use crate::types::{Class, Instant, Refusal, Span, Topic};
+use crate::types::{Class, Instant, Phase, Refusal, Span, Topic};
 
 /// The most workers of a node.
 const WORKERS_MAX: usize = 256;
@@ -143,14 +143,17 @@ impl Workers {
             self.next_pass = now + PASS_EVERY;
             self.all.iter_mut().for_each(|it| it.sums.keys.mark());
         }
-        let waits = node.is_amid_write() || node.has_many_unsets() || node.is_getting_ready() && !self.is_closed;
+        // No caller waits for these writes, so they outlast any search for the seeds. Only a handover ends that.
+        let is_early =
+            node.is_getting_ready() && !self.is_closed || node.phase() == Phase::Joining && !self.is_flushing;
+        let waits = is_early || node.is_amid_write() || node.has_many_unsets();
         let writes = self.has_marked_sums() && !waits;
         if writes {
             self.write_sums(node, now, SUMS_PER_ROUND);
         }
         let busy = self.all.iter().filter(|it| !it.sums.keys.is_idle()).count();
         let sums_due = match (self.has_marked_sums(), waits) {
-            (true, true) => Some(now + RETRY),
+            (true, true) => Some(now + if is_early { PASS_EVERY } else { RETRY }),
             (true, false) => Some(now),
             (false, _) => (busy > 0).then_some(self.next_pass),
         };
