@@ -269,6 +269,32 @@ fn a_flood_fills_a_link_between_zones_and_sends_little_more() {
 }
 
 #[test]
+fn members_that_are_all_equally_busy_lose_nothing() {
+    for (seed, members, speed) in [(1, 8, 5_000_000), (2, 8, 10_000_000), (3, 12, 5_000_000)] {
+        let faults = (0..members).map(|n| (n, Fault::Downlink(speed, 200))).collect();
+        let (class, publishers) = (Class::Urgent, members);
+        let history =
+            History { members, far: None, publishers, class, burst: 0, len: 0, small: None, faults, leave: false };
+        let (mut world, hosts) = history.start(seed);
+        history.hinder(&mut world, &hosts);
+        let publication = Publication { topic: Topic::new("flood"), class, payload: &[7; 1_000] };
+        for _ in 0..600 {
+            for &host in &hosts {
+                world.in_one_round(host, |world| (0..20).all(|_| world.publish(host, publication).is_ok()));
+            }
+            world.run_for(STEP);
+        }
+        let lost: u64 = world.observer.of.values().map(|count| count.lost).sum();
+        let got: u64 = world.observer.of.values().map(|count| count.delivered).sum();
+        // The payloads alone have filled a third of each link.
+        assert!(
+            lost == 0 && got * 1_000 > members as u64 * u64::from(speed),
+            "seed {seed}: {lost} lost, {got} delivered"
+        );
+    }
+}
+
+#[test]
 fn the_publisher_names_a_slow_member_wherever_it_stands_and_each_link_has_its_loss() {
     for slow in [3, 8, 12, 15] {
         let faults = BTreeMap::from([(slow, Fault::Downlink(62_500, 100)), (1, Fault::Loss(200))]);

@@ -134,6 +134,12 @@ impl Congestion {
         self.round_trip.map(|it| it.smoothed)
     }
 
+    /// Returns the time that datagrams spend in queues, if the link was polled at `since` or later.
+    pub fn queue(&self, since: Instant) -> Option<Span> {
+        let round_trip = self.round_trip.filter(|_| self.polled_at >= since)?;
+        Some(round_trip.smoothed.saturating_sub(round_trip.shortest[0].min(round_trip.shortest[1])))
+    }
+
     /// Returns the number of bytes that the link can carry in this time, and at least four windows.
     pub fn carries_in(&self, time: Span) -> u64 {
         let round_trip = self.round_trip().unwrap_or(time).as_nanos().max(1);

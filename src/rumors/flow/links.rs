@@ -225,6 +225,13 @@ impl Links {
         self.table.iter()
     }
 
+    /// Whether most of the links that were polled at `since` or later have a queue of this length, and at least three have.
+    pub fn have_queues(&self, since: Instant, len: Span) -> bool {
+        let queues = self.table.iter().filter_map(|link| link.congestion.queue(since));
+        let long = queues.clone().filter(|queue| *queue >= len).count();
+        long > (queues.count() / 2).max(2)
+    }
+
     /// Returns the link to a peer. It may lead to an earlier instance.
     pub fn find(&self, peer: Peer) -> Option<LinkId> {
         self.keys.iter().position(|key| *key == peer.key()).map(|id| id as LinkId)

@@ -427,7 +427,7 @@ impl Flow {
         self.update_children(origins, cx, members, origin);
         let Some(stream) = self.streams.get_mut(origin) else { return };
         let travel_time = |slot: MemberSlot| members.table.travel_time(slot).unwrap_or_default();
-        cx.counters.members_left_behind += stream.judge(cx, is_own, passed, travel_time);
+        cx.counters.members_left_behind += stream.judge(cx, &self.links, is_own, passed, travel_time);
         let lagging: ArrayVec<MemberSlot, { u8::MAX as usize }> = stream.lagging().collect();
         self.review(origins, cx, members, origin);
         for slot in lagging {

@@ -5,7 +5,7 @@
 
 use arrayvec::ArrayVec;
 
-use super::links::Peer;
+use super::links::{Links, Peer};
 use super::own::Amount;
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::Params;
@@ -21,6 +21,12 @@ const CHILDREN_MAX: usize = 32;
 const ASKERS_MAX: usize = 4;
 /// The least [patience]. A busy machine can keep a healthy process from running for half of this.
 const PATIENCE_MIN: Span = Span::millis(200);
+/// Where most links have a queue, all members are busy, and none would gain by leaving another behind. So the patience grows
+/// by this many times that queue.
+const PATIENCE_PER_QUEUE: u32 = 64;
+/// The queue of a link counts for this many times the patience after its last poll. A member that holds up all others
+/// leaves their links idle, and so ends its own grace.
+const QUEUE_LASTS: u32 = 3;
 /// A child that has the rumors may wait this many times as long for its own children and subscribers. It leaves them behind
 /// sooner, so this limit only ends a circle of waits.
 const STUCK_FACTOR: u32 = 6;
@@ -78,6 +84,8 @@ pub(crate) struct Child {
     omissions: u8,
     /// The time since which it no longer gets the stream from this node.
     pruned_at: Option<Instant>,
+    /// It is waited for up to this rumor even if it is pruned: a new parent may have confirmed that far without it.
+    owed: u64,
 }
 
 impl Child {
@@ -185,16 +193,29 @@ impl Stream {
     pub fn set_children(&mut self, cx: &Context, members: &Members, slots: &[MemberSlot], room: Amount) {
         self.children.retain(|child| {
             child.pruned_at = (!slots.contains(&child.slot)).then(|| child.pruned_at.unwrap_or(cx.now()));
-            let may_linger = || !child.is_left_behind() && members.table.is_other_up(child.slot);
-            child.pruned_at.is_none_or(|at| cx.now().since(at) < patience(&cx.params) && may_linger())
+            if child.pruned_at.is_none_or(|at| cx.now().since(at) < patience(&cx.params)) {
+                child.owed = self.asked;
+            } else if !child.lacks(child.owed) {
+                return false;
+            }
+            child.pruned_at.is_none() || !child.is_left_behind() && members.table.is_other_up(child.slot)
         });
         let (done, round_trip) = (self.done, Span::ZERO);
         let progress = Progress { arrived: done, done, room, is_left_behind: false, carries: u64::MAX, round_trip };
         for &slot in slots {
             if self.children.iter().all(|child| child.slot != slot) {
                 let (standing, waited, stuck) = (Standing::New, Span::ZERO, Span::ZERO);
-                let child =
-                    Child { slot, standing, progress, target: done, waited, stuck, omissions: 0, pruned_at: None };
+                let child = Child {
+                    slot,
+                    standing,
+                    progress,
+                    target: done,
+                    waited,
+                    stuck,
+                    omissions: 0,
+                    pruned_at: None,
+                    owed: done,
+                };
                 // Further ones have the protection of their links only.
                 let _fits = self.children.try_push(child);
             }
@@ -292,7 +313,14 @@ impl Stream {
     /// too long. Returns their number. `travel_time` returns that to a member without queues.
     ///
     /// A forwarder is itself a member that waits. The publisher is none: if all its children lag, its own link is the cause.
-    pub fn judge(&mut self, cx: &Context, is_own: bool, passed: Span, travel_time: impl Fn(MemberSlot) -> Span) -> u64 {
+    pub fn judge(
+        &mut self,
+        cx: &Context,
+        links: &Links,
+        is_own: bool,
+        passed: Span,
+        travel_time: impl Fn(MemberSlot) -> Span,
+    ) -> u64 {
         let (asked, done) = (self.asked, self.done);
         let has_all = |child: &Child| child.progress.arrived >= asked;
         let do_others_wait = !is_own || self.children.iter().any(has_all);
@@ -307,10 +335,14 @@ impl Stream {
             }
             let round_trip = common_round_trip.max(travel_time(child.slot) * 2);
             let patience = patience(&cx.params) + round_trip * 2;
-            if child.waited > patience {
+            let is_too_long = |wait: Span| {
+                let since = cx.now() - patience * QUEUE_LASTS;
+                wait > patience && !links.have_queues(since, wait.saturating_sub(patience) / PATIENCE_PER_QUEUE)
+            };
+            if is_too_long(child.waited) {
                 child.standing = Standing::LeftBehind { needed: done, keeps_up_since: None };
                 left += 1;
-            } else if child.stuck > patience * STUCK_FACTOR {
+            } else if is_too_long(child.stuck / STUCK_FACTOR) {
                 child.progress.done = child.progress.arrived;
                 child.stuck = Span::ZERO;
             }
