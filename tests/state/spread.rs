@@ -1,6 +1,6 @@
 //! Tests that writes and removals of keys reach all members.
 
-use bruit::{Class, Config, Refusal, Span, Summary, Write};
+use bruit::{Class, Config, Refusal, SharedOp, SharedWrite, Span, Summary, Write};
 use bruit_sim::HostId;
 
 use super::support::{Cluster, converged, own, removed, replicas, value_at, write};
@@ -78,6 +78,24 @@ fn urgent_writes_arrive_within_5_ms() {
     let took =
         world.run_until(Span::secs(1), |w| hosts.iter().all(|host| value_at(w, *host, hosts[3], "leader").is_some()));
     assert!(took.is_some_and(|took| took <= Span::millis(5)), "{took:?} after {began:?}");
+}
+
+#[test]
+fn an_urgent_write_does_not_wait_for_a_round_behind_a_burst_of_others() {
+    for (seed, nodes) in [(1, 2), (2, 2), (3, 5), (4, 20)] {
+        let (mut world, hosts) = replicas(seed, nodes, &Config::default(), 0);
+        let mut keys: Vec<_> = (0..200).map(|nth| (format!("count/{nth}"), SharedOp::Add(1))).collect();
+        keys.push(("flag".to_owned(), SharedOp::Set(b"on")));
+        world.in_one_round(hosts[0], |world| {
+            for (key, op) in &keys {
+                let write = SharedWrite { key: key.as_bytes(), op: *op, rule: None, class: Class::Urgent, wall_ms: 1 };
+                world.write_shared(hosts[0], write).expect("taken");
+            }
+        });
+        world.run_for(Span::millis(10));
+        let lacks = |host: &&HostId| world.node(**host).expect("it runs").shared(b"flag").is_none();
+        assert_eq!(hosts.iter().filter(lacks).count(), 0, "of {nodes} members");
+    }
 }
 
 #[test]

@@ -439,7 +439,8 @@ impl States {
         self.serve_next(cx, members);
     }
 
-    /// Writes the changes of the logs in the urgent class, and nothing else.
+    /// Writes the changes of the logs in the urgent class, and nothing else. If one of them finds no room and has never been
+    /// sent, another push follows.
     pub(crate) fn write_urgent_state(
         &mut self,
         cx: &mut Context,
@@ -448,6 +449,9 @@ impl States {
         writer: &mut Writer<'_>,
     ) {
         self.write_changes(cx, members, writer, receiver, (Class::Urgent, Occasion::EagerPush), 0);
+        if self.gossip.queue.least_sent(Class::Urgent as usize).is_some_and(|(_, times)| times == 0) {
+            self.gossip.note_urgent(None);
+        }
     }
 }
 
