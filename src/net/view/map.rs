@@ -47,7 +47,7 @@ impl<V: Clone + PartialEq> Map<V> {
     pub(super) fn get(&self, key: &[u8]) -> Option<&V> {
         let mut tree = self.0.as_deref()?;
         loop {
-            tree = match key.cmp(&tree.key) {
+            tree = match compare(key, &tree.key) {
                 Ordering::Less => tree.left.as_deref()?,
                 Ordering::Equal => return Some(&tree.value),
                 Ordering::Greater => tree.right.as_deref()?,
@@ -99,6 +99,18 @@ impl<V: Clone + PartialEq> Map<V> {
     pub(super) fn diff(&self, new: &Self, prefix: &[u8], visit: &mut impl FnMut(&[u8], Option<&V>, Option<&V>)) {
         diff(&self.0, &new.0, Range { prefix, after: None, before: None }, visit);
     }
+}
+
+/// Compares as `cmp` does. Keys are short, so its call of `memcmp` would take half of a search.
+#[inline]
+fn compare(mut a: &[u8], mut b: &[u8]) -> Ordering {
+    while let Some(((x, rest_a), (y, rest_b))) = a.split_first_chunk().zip(b.split_first_chunk()) {
+        if x != y {
+            return u64::from_be_bytes(*x).cmp(&u64::from_be_bytes(*y));
+        }
+        (a, b) = (rest_a, rest_b);
+    }
+    a.iter().cmp(b)
 }
 
 impl<V: Clone + PartialEq> PartialEq for Map<V> {
@@ -263,5 +275,16 @@ mod tests {
         [(777, Some(Counted(1))), (30_000, None)].into_iter().for_each(|(n, value)| map.put(&key(n), value));
         old.diff(&map, b"", &mut |_, _, _| found += 1);
         assert!(found == 2 && COMPARED.load(Relaxed) < 300, "{found} found with {COMPARED:?} comparisons");
+    }
+
+    #[test]
+    fn keys_compare_as_bytes() {
+        let with =
+            |len: usize, at: usize, byte| (0..len).map(|nth| if nth == at { byte } else { 7 }).collect::<Vec<u8>>();
+        let keys: Vec<_> =
+            (0..18).flat_map(|len| (0..=len).flat_map(move |at| [0, 255].map(|it| with(len, at, it)))).collect();
+        for a in &keys {
+            assert!(keys.iter().all(|b| compare(a, b) == a.cmp(b)), "{a:?}");
+        }
     }
 }
