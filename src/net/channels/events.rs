@@ -215,7 +215,7 @@ impl TapQueues {
 pub(crate) struct TapWriter {
     events_lost: u64,
     notices_lost: u64,
-    changes_lost: u64,
+    pub changes_lost: u64,
 }
 
 impl TapWriter {
@@ -231,12 +231,6 @@ impl TapWriter {
     /// Copies a change or a conflict.
     pub(crate) fn copy_change(&mut self, tap: &TapQueues, change: Change) {
         tap.changes.put_after_loss(change, &mut self.changes_lost);
-    }
-
-    /// Moves the changes of the reader's keys from the node into the queue.
-    pub(crate) fn take_changes(&mut self, tap: &TapQueues, keys: &mut TappedKeys) {
-        keys.changes.drain(..).for_each(|changed| self.copy_change(tap, Change::Changed(changed)));
-        self.changes_lost += core::mem::take(&mut keys.lost);
     }
 
     /// Queues the markers for lost items, where there is room.

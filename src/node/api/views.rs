@@ -35,6 +35,13 @@ impl Node {
         &mut self.states.listeners.tapped
     }
 
+    /// Whether the program and the second reader want a change of this key, which one of them has watched.
+    pub(crate) fn watchers_of(&self, key: &[u8]) -> [bool; 2] {
+        let listeners = &self.states.listeners;
+        let is_tapped = listeners.tapped.as_ref().is_some_and(|tapped| tapped.watches.matches(key));
+        [!is_tapped || listeners.watches.matches(key), is_tapped]
+    }
+
     /// Begins to mark the slots of the store that change in `marks`.
     pub(crate) fn mark_changes_in(&mut self, marks: Box<SlotSet<EntrySlot>>) {
         self.states.store.changed = Some(marks);

@@ -1,6 +1,4 @@
-//! Passes the changes of keys to those who watch them: the program, which watches prefixes, and a second reader
-//! beside it. The changes for that reader do not pass through the queue of events, so they cannot displace an event of
-//! the program.
+//! Reports the changes of watched keys as events, for the program and for a second reader beside it.
 
 use arrayvec::ArrayVec;
 
@@ -8,10 +6,6 @@ use crate::bounded::boxed_slice;
 use crate::context::Context;
 use crate::events::{Event, StateRef};
 use crate::wire::KEY_MAX;
-
-/// The most changes that one input can report. Further ones are counted as lost.
-#[cfg(feature = "net")]
-const CHANGES_MAX: usize = 256;
 
 /// The program and a second reader, each with its watches.
 #[derive(Debug)]
@@ -47,11 +41,16 @@ impl Listeners {
             return;
         }
         if self.watches.matches(key) {
-            cx.emit(Event::Changed(changed));
+            return cx.emit(Event::Changed(changed));
         }
         #[cfg(feature = "net")]
         if let Some(tapped) = self.tapped.as_mut().filter(|tapped| tapped.watches.matches(key)) {
-            tapped.note(changed);
+            // The second reader must not displace the events of the program.
+            if cx.events.len() < cx.params.limits.events as usize / 2 {
+                cx.emit(Event::Changed(changed));
+            } else {
+                tapped.lost += 1;
+            }
         }
     }
 }
@@ -131,12 +130,12 @@ impl Watches {
     }
 }
 
-/// The prefixes that the second reader watches, and the changes that the driver has not taken yet.
+/// The prefixes that the second reader watches, and the number of their changes that were not reported.
 #[derive(Debug)]
 #[cfg(feature = "net")]
 pub(crate) struct TappedKeys {
     pub watches: Watches,
-    pub changes: ArrayVec<StateRef, CHANGES_MAX>,
+
     pub lost: u64,
 }
 
@@ -144,11 +143,7 @@ pub(crate) struct TappedKeys {
 impl TappedKeys {
     /// Creates an empty list with room for `watches` prefixes.
     pub(crate) fn new(watches: usize) -> Box<Self> {
-        Box::new(Self { watches: Watches::new(watches), changes: ArrayVec::new(), lost: 0 })
-    }
-
-    pub(super) fn note(&mut self, changed: StateRef) {
-        self.lost += u64::from(self.changes.try_push(changed).is_err());
+        Box::new(Self { watches: Watches::new(watches), lost: 0 })
     }
 }
 

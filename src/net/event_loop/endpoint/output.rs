@@ -39,7 +39,7 @@ impl Endpoint {
             self.shared.vitals.store_keys(&self.node);
             self.queue_notice(now, notice);
         }
-        self.take_tapped_changes();
+
         self.take_events(now);
         self.take_waiting_rumors(now);
     }
@@ -53,6 +53,9 @@ impl Endpoint {
         self.queue_event(now, first);
         while let Some(event) = self.node.poll_queued_event() {
             self.queue_event(now, event);
+        }
+        if let Some(keys) = self.node.tapped_keys() {
+            self.tap.changes_lost += core::mem::take(&mut keys.lost);
         }
     }
 
@@ -87,18 +90,6 @@ impl Endpoint {
         self.io.subscribers_left_behind += losses.left_behind;
     }
 
-    /// Passes on the changes of the keys that a second reader watches.
-    fn take_tapped_changes(&mut self) {
-        if self.node.tapped_keys().as_ref().is_none_or(|keys| keys.changes.is_empty()) {
-            return;
-        }
-        // The reader of a change must find its owner in the handles' copy of the member table.
-        self.publish_members();
-        if let (Some(tap), Some(keys)) = (self.shared.tap.get(), self.node.tapped_keys()) {
-            self.tap.take_changes(tap, keys);
-        }
-    }
-
     /// Wakes the threads of the program that wait for rumors. Also makes the node's file descriptor readable if events,
     /// notices or changes wait.
     pub(super) fn wake_readers(&mut self) {
@@ -125,17 +116,14 @@ impl Endpoint {
         }
         match event {
             Event::Rumor(_) | Event::RumorsLost { .. } => debug_assert!(false, "these are deliveries"),
-            Event::Changed(changed) => self.io.changes_unread += self.changes.put(Change::Changed(changed)),
-            Event::Conflict(conflict) => {
-                if let Some(tap) = self.shared.open_tap() {
-                    self.tap.copy_change(tap, Change::Conflict(conflict));
-                }
-                self.io.changes_unread += self.changes.put(Change::Conflict(conflict));
+            Event::Changed(changed) => {
+                self.queue_change(Change::Changed(changed), self.node.watchers_of(changed.key.as_bytes()))
             }
+            Event::Conflict(conflict) => self.queue_change(Change::Conflict(conflict), [true; 2]),
             Event::Resync { lost } => {
                 // The lost events may have been changes too, so both queues report the loss.
                 self.deliver(event);
-                self.io.changes_unread += self.changes.put(Change::Resync { lost });
+                self.queue_change(Change::Resync { lost }, [true; 2]);
             }
             Event::LeaveDone { .. } => {
                 self.report_unsent_rumors();
@@ -155,6 +143,15 @@ impl Endpoint {
             | Event::TableFilling { .. }
             | Event::TableFull { .. }
             | Event::Diverged { .. } => self.deliver(event),
+        }
+    }
+
+    fn queue_change(&mut self, change: Change, [is_for_program, is_for_tap]: [bool; 2]) {
+        if let Some(tap) = self.shared.open_tap().filter(|_| is_for_tap) {
+            self.tap.copy_change(tap, change);
+        }
+        if is_for_program {
+            self.io.changes_unread += self.changes.put(change);
         }
     }
 
