@@ -91,6 +91,7 @@ impl Node {
                     self.rumors.flow.write_report(
                         &self.rumors.origins,
                         &mut self.cx,
+                        &self.members,
                         Peer { slot, event_loop },
                         writer,
                     );

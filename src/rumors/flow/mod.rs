@@ -23,7 +23,7 @@ use self::findings::Findings;
 use self::links::{LinkId, Links, Peer};
 use self::own::{Amount, OwnWindow};
 use self::streams::{Progress, STREAMS_MAX, Streams, is_fast};
-use super::messages::polls::{POLL_CODE, Poll, REPORT_CODE, RawAck, RawEnds, RawProgress, RawTarget, Report};
+use super::messages::polls::{POLL_CODE, Poll, REPORT_CODE, RawAck, RawEnds, RawProgress, RawStamp, RawTarget, Report};
 use super::origin_slots;
 use super::origins::{Origins, is_own};
 use crate::bounded::{MemberSlot, OriginSlot};
@@ -40,8 +40,13 @@ const REPEAT_PART: u32 = 16;
 /// One timer counts at most a gossip interval divided by this number against a child. More is a pause of this node.
 const TICK_PART: u32 = 4;
 
-const _: () =
-    assert!(size_of::<RawEnds>() + size_of::<RawAck>() + STREAMS_MAX * size_of::<RawProgress>() <= BODY_ON_EVERY_PATH);
+/// The most streams in one report.
+const REPORTED_MAX: usize = 28;
+
+const _: () = {
+    assert!(size_of::<RawEnds>() + size_of::<RawStamp>() + STREAMS_MAX * size_of::<RawTarget>() <= BODY_ON_EVERY_PATH);
+    assert!(size_of::<RawEnds>() + size_of::<RawAck>() + REPORTED_MAX * size_of::<RawProgress>() <= BODY_ON_EVERY_PATH);
+};
 
 fn ends(cx: &Context, peer: Peer) -> RawEnds {
     RawEnds { from_loop: cx.division.part.index(), loops: cx.division.part.count(), to_loop: peer.event_loop }
@@ -268,15 +273,28 @@ impl Flow {
     }
 
     /// Writes a report: the answer to the last poll unless it was sent, and the streams that have news for the peer.
-    pub(crate) fn write_report(&mut self, origins: &Origins, cx: &mut Context, peer: Peer, writer: &mut Writer<'_>) {
+    /// Another report follows if they do not all fit.
+    pub(crate) fn write_report(
+        &mut self,
+        origins: &Origins,
+        cx: &mut Context,
+        members: &Members,
+        peer: Peer,
+        writer: &mut Writer<'_>,
+    ) {
         let Some(id) = self.links.find(peer) else { return };
         let share = Amount::share(&cx.params.limits, self.streams.fast(cx));
-        let (mut streams, mut straggler) = (ArrayVec::<RawProgress, STREAMS_MAX>::new(), None);
+        let (mut streams, mut straggler) = (ArrayVec::<RawProgress, REPORTED_MAX>::new(), None);
+        let mut has_more = false;
         for origin in self.streams.origins() {
             let (Some(stream), record) = (self.streams.get_mut(origin), origins.get(origin)) else { continue };
             let Some(asker) = stream.askers.iter_mut().find(|asker| asker.peer == peer && asker.is_due) else {
                 continue;
             };
+            has_more = streams.is_full();
+            if has_more {
+                break;
+            }
             asker.is_due = false;
             let room = stream.room(share);
             let has_straggler = stream.straggler(cx).is_some_and(|id| id == *straggler.get_or_insert(id));
@@ -297,6 +315,9 @@ impl Flow {
         let report = Report { ends: ends(cx, peer), head, streams: &streams };
         let fits = report.write(REPORT_CODE, writer);
         debug_assert!(fits, "the datagram is empty");
+        if has_more {
+            self.queue_report(cx, members, peer);
+        }
     }
 
     pub(crate) fn on_report(
@@ -323,7 +344,7 @@ impl Flow {
         if link.is_busy() {
             self.links.active.push(id);
         }
-        for raw in report.streams.iter().take(STREAMS_MAX) {
+        for raw in report.streams.iter().take(REPORTED_MAX) {
             let Some(origin) = origins.find(NodeId::from_u64(raw.origin.get()), raw.boot.get()) else { continue };
             // Only a member that is further from the origin speaks for others. So no two members wait for each other.
             let is_below = raw.hops > origins.get(origin).links.hops();

@@ -13,8 +13,8 @@ use crate::context::Context;
 use crate::members::Members;
 use crate::types::{Instant, NodeId, Span};
 
-/// The most streams whose progress is followed at a time. The reports for all fit into one datagram.
-pub(crate) const STREAMS_MAX: usize = 28;
+/// The most streams whose progress is followed at a time. The targets for all fit into one poll.
+pub(crate) const STREAMS_MAX: usize = 56;
 /// The most children for which a node waits.
 const CHILDREN_MAX: usize = 32;
 /// The most peers that are told of the progress. In a tree there is one.
