@@ -4,6 +4,8 @@
 //! are forwarded stand in a *lane*, in the order of their arrival, and a link has a cursor in it. Bulk rumors have a lane
 //! of their own, which is served last.
 
+use arrayvec::ArrayVec;
+
 use super::congestion::Congestion;
 use super::meter::{LinkStats, Meter};
 use super::peer_loops::PeerLoops;
@@ -15,6 +17,8 @@ use crate::types::{BootId, Class, Instant, LOOPS_MAX, Name, NodeId, Part, Span};
 
 /// The most links at a time. One that has nothing to send makes room for a new one.
 pub(crate) const LINKS_MAX: usize = 192;
+/// A link is in use for this long after a poll.
+const IN_USE_FOR: Span = Span::millis(600);
 /// The most requests that wait or are remembered. One link can have half of them.
 const WANTS_MAX: usize = 256;
 const LANES: usize = 2;
@@ -225,11 +229,13 @@ impl Links {
         self.table.iter()
     }
 
-    /// Whether most of the links that were polled at `since` or later have a queue of this length, and at least three have.
-    pub fn have_queues(&self, since: Instant, len: Span) -> bool {
-        let queues = self.table.iter().filter_map(|link| link.congestion.queue(since));
-        let long = queues.clone().filter(|queue| *queue >= len).count();
-        long > (queues.count() / 2).max(2)
+    /// Returns the longest queue that most of the links in use have, and at least three. It is long only if all members are
+    /// busy. A member that holds up the others leaves their links idle, and so shortens it.
+    pub fn common_queue(&self, now: Instant) -> Span {
+        let queues = self.table.iter().filter_map(|link| link.congestion.queue(now - IN_USE_FOR));
+        let mut queues: ArrayVec<u64, LINKS_MAX> = queues.map(Span::as_nanos).collect();
+        queues.sort_unstable();
+        queues.iter().rev().nth((queues.len() / 2).max(2)).map_or(Span::ZERO, |nanos| Span::nanos(*nanos))
     }
 
     /// Returns the link to a peer. It may lead to an earlier instance.

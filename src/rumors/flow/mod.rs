@@ -40,6 +40,8 @@ const REPEAT_PART: u32 = 16;
 /// One timer counts at most a gossip interval divided by this number against a child. More is a pause of this node.
 const TICK_PART: u32 = 4;
 
+/// If all members are busy, a parent may lag by this many times the common queue more. Requests would only add to the load.
+const TRUST_PER_QUEUE: u32 = 32;
 /// The most streams in one report.
 const REPORTED_MAX: usize = 28;
 
@@ -64,6 +66,8 @@ pub(crate) struct Flow {
     pub streams: Streams,
     pub own: OwnWindow,
     pub findings: Findings,
+    /// The [common queue](Links::common_queue) of the links, when the children were last judged.
+    queue: Span,
 }
 
 impl Flow {
@@ -73,6 +77,7 @@ impl Flow {
             streams: Streams::new(origin_slots(limits)),
             own: OwnWindow::new(limits),
             findings: Findings::default(),
+            queue: Span::ZERO,
         }
     }
 
@@ -80,6 +85,16 @@ impl Flow {
         Links::memory_bytes(limits.rumors as usize)
             + Streams::memory_bytes(origin_slots(limits))
             + OwnWindow::memory_bytes(limits)
+    }
+
+    /// Returns the time by which queues now delay each answer, because all members are busy.
+    pub(crate) fn common_queue(&self, cx: &Context) -> Span {
+        if cx.now().since(self.streams.judged_at) < streams::patience(&cx.params) { self.queue } else { Span::ZERO }
+    }
+
+    /// Returns the time by which the parent of a fast stream may lag behind other members before they are asked instead.
+    pub(crate) fn trust_in_parent(&self, cx: &Context) -> Span {
+        cx.params.gossip_interval + self.common_queue(cx) * TRUST_PER_QUEUE
     }
 
     /// Returns the sequence number up to which this node can send the rumors of an origin.
@@ -407,6 +422,7 @@ impl Flow {
         }
         let passed = cx.now().since(self.streams.judged_at).min(cx.params.gossip_interval / TICK_PART);
         self.streams.judged_at = cx.now();
+        self.queue = self.links.common_queue(cx.now());
         for origin in self.streams.origins() {
             self.judge_children(origins, cx, members, origin, passed);
         }
@@ -448,7 +464,7 @@ impl Flow {
         self.update_children(origins, cx, members, origin);
         let Some(stream) = self.streams.get_mut(origin) else { return };
         let travel_time = |slot: MemberSlot| members.table.travel_time(slot).unwrap_or_default();
-        cx.counters.members_left_behind += stream.judge(cx, &self.links, is_own, passed, travel_time);
+        cx.counters.members_left_behind += stream.judge(cx, self.queue, is_own, passed, travel_time);
         let lagging: ArrayVec<MemberSlot, { u8::MAX as usize }> = stream.lagging().collect();
         self.review(origins, cx, members, origin);
         for slot in lagging {

@@ -5,7 +5,7 @@
 
 use arrayvec::ArrayVec;
 
-use super::links::{Links, Peer};
+use super::links::Peer;
 use super::own::Amount;
 use crate::bounded::{MemberSlot, OriginSlot};
 use crate::config::Params;
@@ -21,12 +21,9 @@ const CHILDREN_MAX: usize = 32;
 const ASKERS_MAX: usize = 4;
 /// The least [patience]. A busy machine can keep a healthy process from running for half of this.
 const PATIENCE_MIN: Span = Span::millis(200);
-/// Where most links have a queue, all members are busy, and none would gain by leaving another behind. So the patience grows
-/// by this many times that queue.
+/// If all members are busy, none gains by leaving another behind. So the patience grows by this many times the
+/// [common queue](super::links::Links::common_queue).
 const PATIENCE_PER_QUEUE: u32 = 64;
-/// The queue of a link counts for this many times the patience after its last poll. A member that holds up all others
-/// leaves their links idle, and so ends its own grace.
-const QUEUE_LASTS: u32 = 3;
 /// A child that has the rumors may wait this many times as long for its own children and subscribers. It leaves them behind
 /// sooner, so this limit only ends a circle of waits.
 const STUCK_FACTOR: u32 = 6;
@@ -316,7 +313,7 @@ impl Stream {
     pub fn judge(
         &mut self,
         cx: &Context,
-        links: &Links,
+        queue: Span,
         is_own: bool,
         passed: Span,
         travel_time: impl Fn(MemberSlot) -> Span,
@@ -334,15 +331,11 @@ impl Stream {
                 child.waited = child.waited + passed;
             }
             let round_trip = common_round_trip.max(travel_time(child.slot) * 2);
-            let patience = patience(&cx.params) + round_trip * 2;
-            let is_too_long = |wait: Span| {
-                let since = cx.now() - patience * QUEUE_LASTS;
-                wait > patience && !links.have_queues(since, wait.saturating_sub(patience) / PATIENCE_PER_QUEUE)
-            };
-            if is_too_long(child.waited) {
+            let patience = patience(&cx.params) + round_trip * 2 + queue * PATIENCE_PER_QUEUE;
+            if child.waited > patience {
                 child.standing = Standing::LeftBehind { needed: done, keeps_up_since: None };
                 left += 1;
-            } else if is_too_long(child.stuck / STUCK_FACTOR) {
+            } else if child.stuck > patience * STUCK_FACTOR {
                 child.progress.done = child.progress.arrived;
                 child.stuck = Span::ZERO;
             }

@@ -170,7 +170,7 @@ impl Rumors {
         match (self.flow.streams.is_fast(cx, origin), record.links.parent() == sender) {
             // The rumors are probably under way, and polls would show their loss. Only a slow parent is a reason to ask.
             (true, true) if cx.now().since(record.last_arrival) < quiet_time(cx) || members.zones.is_far(witness) => {}
-            (true, false) => self.note_hole(cx, members, hole, cx.params.gossip_interval),
+            (true, false) => self.note_hole(cx, members, hole, self.flow.trust_in_parent(cx)),
             (_, true) => self.note_hole(cx, members, hole, Span::ZERO),
             (false, false) => self.note_hole(cx, members, Hole { patience: PATIENCE, ..hole }, Span::ZERO),
         }
@@ -211,7 +211,7 @@ impl Rumors {
     /// Returns the time to wait for a member's answer. It is tighter than for pings, since a needless request costs only
     /// a second copy.
     fn timeout(&self, cx: &Context, members: &Members, origin: OriginSlot, slot: MemberSlot) -> Span {
-        self.round_trip(cx, members, origin, slot).permille(1_125).max(quiet_time(cx))
+        self.round_trip(cx, members, origin, slot).permille(1_125).max(quiet_time(cx)) + self.flow.common_queue(cx) * 2
     }
 
     /// Requests the holes that are due.

@@ -136,14 +136,20 @@ impl Rumors {
     ) -> Instant {
         let record = self.origins.get_mut(origin);
         let up_to = record.window.complete() + REQUESTED_BATCHES * batch_len(cx, record);
-        record.requests.note_request(cx.now(), slot, up_to, cause, waits_for(cx, members, slot));
+        record.requests.note_request(
+            cx.now(),
+            slot,
+            up_to,
+            cause,
+            waits_for(cx, members, slot, self.flow.common_queue(cx)),
+        );
         record.requests.due()
     }
 
     /// Notes that the member at `slot`, which got the last request, lacks the first missing rumor of an origin.
     fn note_refusal(&mut self, cx: &mut Context, members: &Members, origin: OriginSlot, slot: Option<MemberSlot>) {
         let requests = &mut self.origins.get_mut(origin).requests;
-        requests.note_refusal(cx.now(), waits_for(cx, members, slot));
+        requests.note_refusal(cx.now(), waits_for(cx, members, slot, self.flow.common_queue(cx)));
         let due = requests.due();
         self.check_origin_by(cx, origin, due);
     }

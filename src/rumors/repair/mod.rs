@@ -62,8 +62,8 @@ const LONGEST_WAIT_INTERVALS: u32 = 64;
 ///
 /// The first wait follows the round-trip time to the member, but takes at least an eighth and at most half of a gossip
 /// interval. It can be shorter than the wait for an ack, because an unnecessary request only costs a second copy of
-/// some rumors.
-fn waits_for(cx: &Context, members: &Members, slot: Option<MemberSlot>) -> Waits {
+/// some rumors. Not so if all members are busy: then it grows by twice their `queue`.
+fn waits_for(cx: &Context, members: &Members, slot: Option<MemberSlot>, queue: Span) -> Waits {
     let interval = cx.params.gossip_interval;
     let [floor, prior, ceiling] = [8, 4, 2].map(|part| interval / part);
     let first = slot.map_or(prior, |slot| members.table.contact(slot).rtt.timeout(floor, prior, ceiling));
@@ -75,7 +75,7 @@ fn waits_for(cx: &Context, members: &Members, slot: Option<MemberSlot>) -> Waits
         };
         members.table.contact(slot).rtt.timeout(Span::ZERO, prior, cx.params.ack_ceiling)
     });
-    Waits { first, repeats: 0, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
+    Waits { first: first + queue * 2, repeats: 0, round_trip, longest: interval * LONGEST_WAIT_INTERVALS }
 }
 
 /// Returns how many rumors count as one batch in requests for an origin's rumors. A request stays within the window.

@@ -69,7 +69,8 @@ impl Rumors {
         let grafts = self.flow.streams.get_mut(origin).is_none_or(|stream| stream.take_graft(cx));
         match self.origins.at(origin) {
             Some(record)
-                if (trusts_parent || !grafts) && cx.now().since(record.last_arrival) < cx.params.gossip_interval =>
+                if (trusts_parent || !grafts)
+                    && cx.now().since(record.last_arrival) < self.flow.trust_in_parent(cx) =>
             {
                 (grafts, record.window.arrived_before(self.origins.bits(origin), record.window.highest() + 1))
             }

@@ -220,7 +220,7 @@ fn answering_slot(cx: &Context, members: &Members, record: &Origin) -> Option<Me
 
 /// Returns the time within which a member usually answers.
 fn usual_patience(cx: &Context, members: &Members, slot: MemberSlot) -> Span {
-    members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot)).round_trip)
+    members.ack_timeout(cx, slot).max(waits_for(cx, members, Some(slot), Span::ZERO).round_trip)
 }
 
 /// Asks an origin which of its rumors predate this node's join, because the digest of the member at `slot` lacks the first
