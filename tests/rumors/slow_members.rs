@@ -286,12 +286,28 @@ fn members_that_are_all_equally_busy_lose_nothing() {
         }
         let lost: u64 = world.observer.of.values().map(|count| count.lost).sum();
         let got: u64 = world.observer.of.values().map(|count| count.delivered).sum();
+        println!("{members} members at {speed} B/s: {got} delivered");
         // The payloads alone have filled a third of each link.
         assert!(
             lost == 0 && got * 1_000 > members as u64 * u64::from(speed),
             "seed {seed}: {lost} lost, {got} delivered"
         );
     }
+}
+
+#[test]
+fn more_publishers_than_fit_into_a_report_all_keep_their_pace() {
+    let (members, class, faults) = (32, Class::Urgent, BTreeMap::new());
+    let history =
+        History { members, far: None, publishers: members, class, burst: 0, len: 0, small: None, faults, leave: false };
+    let (mut world, hosts) = history.start(1);
+    let publication = Publication { topic: Topic::new("flood"), class, payload: &[7; 1_000] };
+    for &host in &hosts {
+        assert!(world.in_one_round(host, |world| (0..400).all(|_| world.publish(host, publication).is_ok())));
+    }
+    world.run_for(Span::millis(150));
+    let complete = world.observer.of.values().filter(|count| (count.delivered, count.lost) == (400, 0));
+    assert_eq!(complete.count(), members * (members - 1));
 }
 
 #[test]
