@@ -134,10 +134,12 @@ impl Congestion {
         self.round_trip.map(|it| it.smoothed)
     }
 
-    /// Returns the time that datagrams spend in queues, if the link was polled at `since` or later.
-    pub fn queue(&self, since: Instant) -> Option<Span> {
+    /// Returns the time that datagrams spend in queues, if the link was polled at `since` or later. `of_pings` is the round trip
+    /// of pings, since a link that begins amid a flood sees none without a queue.
+    pub fn queue(&self, since: Instant, of_pings: Option<Span>) -> Option<Span> {
         let round_trip = self.round_trip.filter(|_| self.polled_at >= since)?;
-        Some(round_trip.smoothed.saturating_sub(round_trip.shortest[0].min(round_trip.shortest[1])))
+        let shortest = round_trip.shortest.into_iter().chain(of_pings).min()?;
+        Some(round_trip.smoothed.saturating_sub(shortest))
     }
 
     /// Returns the number of bytes that the link can carry in this time, and at least four windows.

@@ -231,8 +231,13 @@ impl Links {
 
     /// Returns the longest queue that most of the links in use have, and at least three. It is long only if all members are
     /// busy. A member that holds up the others leaves their links idle, and so shortens it.
-    pub fn common_queue(&self, now: Instant) -> Span {
-        let queues = self.table.iter().filter_map(|link| link.congestion.queue(now - IN_USE_FOR));
+    pub fn common_queue(&self, now: Instant, members: &Members) -> Span {
+        let of_pings = |link: &Link| members.table.travel_time(link.peer.slot).map(|time| time * 2);
+        let queues = self
+            .table
+            .iter()
+            .filter(|link| members.table.is_other_up(link.peer.slot))
+            .filter_map(|link| link.congestion.queue(now - IN_USE_FOR, of_pings(link)));
         let mut queues: ArrayVec<u64, LINKS_MAX> = queues.map(Span::as_nanos).collect();
         queues.sort_unstable();
         queues.iter().rev().nth((queues.len() / 2).max(2)).map_or(Span::ZERO, |nanos| Span::nanos(*nanos))

@@ -41,7 +41,7 @@ const REPEAT_PART: u32 = 16;
 const TICK_PART: u32 = 4;
 
 /// If all members are busy, a parent may lag by this many times the common queue more. Requests would only add to the load.
-const TRUST_PER_QUEUE: u32 = 32;
+const TRUST_PER_QUEUE: u32 = 8;
 /// The most streams in one report.
 const REPORTED_MAX: usize = 28;
 
@@ -371,7 +371,8 @@ impl Flow {
                 (arrived, Amount::share(&cx.params.limits, 1))
             };
             let is_left_behind = raw.flags & RawProgress::LEFT_BEHIND != 0;
-            let progress = Progress { arrived, done, room, is_left_behind, carries, round_trip };
+            let progress =
+                Progress { arrived, done, room, is_left_behind, has_parent: raw.hops > 0, carries, round_trip };
             let Some(stream) = self.streams.get_mut(origin) else { continue };
             if is_below && raw.flags & RawProgress::HAS_STRAGGLER != 0 {
                 let id = NodeId::from_u64(report.head.straggler.get());
@@ -422,7 +423,7 @@ impl Flow {
         }
         let passed = cx.now().since(self.streams.judged_at).min(cx.params.gossip_interval / TICK_PART);
         self.streams.judged_at = cx.now();
-        self.queue = self.links.common_queue(cx.now());
+        self.queue = self.links.common_queue(cx.now(), members);
         for origin in self.streams.origins() {
             self.judge_children(origins, cx, members, origin, passed);
         }

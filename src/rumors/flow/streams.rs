@@ -23,7 +23,7 @@ const ASKERS_MAX: usize = 4;
 const PATIENCE_MIN: Span = Span::millis(200);
 /// If all members are busy, none gains by leaving another behind. So the patience grows by this many times the
 /// [common queue](super::links::Links::common_queue).
-const PATIENCE_PER_QUEUE: u32 = 64;
+const PATIENCE_PER_QUEUE: u32 = 128;
 /// A child that has the rumors may wait this many times as long for its own children and subscribers. It leaves them behind
 /// sooner, so this limit only ends a circle of waits.
 const STUCK_FACTOR: u32 = 6;
@@ -49,6 +49,7 @@ pub(crate) struct Progress {
     pub done: u64,
     pub room: Amount,
     pub is_left_behind: bool,
+    pub has_parent: bool,
     /// The bytes that the link to it carries in a gossip interval, and the round trip of that link.
     pub carries: u64,
     pub round_trip: Span,
@@ -81,7 +82,7 @@ pub(crate) struct Child {
     omissions: u8,
     /// The time since which it no longer gets the stream from this node.
     pruned_at: Option<Instant>,
-    /// It is waited for up to this rumor even if it is pruned: a new parent may have confirmed that far without it.
+    /// It is waited for up to this rumor even if it is pruned. That shows that it gets new ones from elsewhere.
     owed: u64,
 }
 
@@ -185,20 +186,28 @@ impl Stream {
 
     /// Makes these members the children. A new one counts with `room` until it reports.
     ///
-    /// A former child is still polled and waited for, for a while. Prunes and grafts can cross, and leave it without a parent.
+    /// A former child is still polled and waited for, until it has another parent. Prunes and grafts can cross, and leave it without a parent.
     /// A fast stream would leave all stores before a digest showed that.
     pub fn set_children(&mut self, cx: &Context, members: &Members, slots: &[MemberSlot], room: Amount) {
         self.children.retain(|child| {
             child.pruned_at = (!slots.contains(&child.slot)).then(|| child.pruned_at.unwrap_or(cx.now()));
             if child.pruned_at.is_none_or(|at| cx.now().since(at) < patience(&cx.params)) {
-                child.owed = self.asked;
-            } else if !child.lacks(child.owed) {
+                child.owed = self.asked + 1;
+            } else if !child.lacks(child.owed) && child.progress.has_parent {
                 return false;
             }
             child.pruned_at.is_none() || !child.is_left_behind() && members.table.is_other_up(child.slot)
         });
         let (done, round_trip) = (self.done, Span::ZERO);
-        let progress = Progress { arrived: done, done, room, is_left_behind: false, carries: u64::MAX, round_trip };
+        let progress = Progress {
+            arrived: done,
+            done,
+            room,
+            is_left_behind: false,
+            has_parent: false,
+            carries: u64::MAX,
+            round_trip,
+        };
         for &slot in slots {
             if self.children.iter().all(|child| child.slot != slot) {
                 let (standing, waited, stuck) = (Standing::New, Span::ZERO, Span::ZERO);
@@ -449,7 +458,9 @@ impl Streams {
 
     /// Whether a member for which this node waits may still request a rumor.
     pub fn is_under_way(&self, cx: &Context, origin: OriginSlot, sequence: u64) -> bool {
-        self.get(origin).is_some_and(|stream| sequence > stream.done && is_fast(cx, stream))
+        // A new child can be behind what was confirmed without it.
+        let is_lacked = |stream: &Stream| sequence > stream.done || stream.awaited().any(|child| child.lacks(sequence));
+        self.get(origin).is_some_and(|stream| is_lacked(stream) && is_fast(cx, stream))
     }
 }
 
