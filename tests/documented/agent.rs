@@ -6,8 +6,12 @@ use bruit_agent::Attach;
 use bruit_agent::prometheus_client::registry::Registry;
 
 fn embedding(registry: &mut Registry, mut body: String) -> Result<(), Box<dyn std::error::Error>> {
-    // Block 1 of docs/embedding.md
-    // Block 2 of docs/embedding.md
+    // Block 1 of docs/embedding.md at 55553646
+    // Block 2 of docs/embedding.md at 55553646
+    Ok(())
+}
+
+fn readme(node: bruit::net::Handle) -> Result<(), Box<dyn std::error::Error>> {
     // Block 1 of tools/agent/README.md
     Ok(())
 }

@@ -19,13 +19,15 @@ mod front_page {
 }
 
 fn manual(node: Handle, do_a_step: fn()) -> Outcome {
-    // Block 4 of docs/keys.md
-    // Block 3 of docs/messages.md
-    // Block 6 of docs/messages.md
-    // Block 3 of docs/owners.md
-    // Block 4 of docs/owners.md
-    // Block 5 of docs/partitions.md
-    // Block 1 of docs/questions.md
+    // Block 4 of docs/keys.md at 55553646
+    // Block 3 of docs/messages.md at 55553646
+    // Block 6 of docs/messages.md at 55553646
+    // Block 3 of docs/owners.md at 55553646
+    // Block 4 of docs/owners.md at 55553646
+    // Block 5 of docs/partitions.md at 55553646
+    // Block 1 of docs/questions.md at 55553646
+    // Block 6 of docs/partitions.md at 2fa7b362
+    // Block 2 of docs/owners.md at 2fa7b362
     Ok(())
 }
 
@@ -33,10 +35,11 @@ fn encryption(node: Handle, new: Key) -> Outcome {
     fn save(_: &[KeyId]) -> bool {
         true
     }
-    // Block 1 of docs/reference/encryption.md
+    // Block 1 of docs/reference/encryption.md at 55553646
+    // Block 4 of docs/encryption.md at 2fa7b362
     Ok(())
 }
 
 fn bare_node(node: bruit::Node) {
-    // Block 1 of docs/reference/owners.md
+    // Block 1 of docs/reference/owners.md at 55553646
 }

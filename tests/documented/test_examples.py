@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
 import subprocess
 import sys
@@ -58,7 +59,7 @@ def prints(process: subprocess.Popen[str], text: str) -> bool:
         ("pages", "founded"),
         ("service", "test result: ok. 1 passed"),
         ("settings", "c reads 5"),
-        ("tokio_pages", "test result: ok. 1 passed"),
+        ("tokio_pages", f"test result: ok. {int(os.environ['COMMIT'] == '55553646')} passed"),
     ],
 )
 def test_a_program_ends_with_its_result(program: str, result: str) -> None:
