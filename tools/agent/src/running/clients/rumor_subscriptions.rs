@@ -94,6 +94,11 @@ impl RumorSubscriptions {
         !locked(&self.clients).is_empty()
     }
 
+    /// Whether a client has read anything at this time or later.
+    pub fn is_read_since(&self, since: Instant) -> bool {
+        locked(&self.clients).values().any(|client| client.read_at >= since)
+    }
+
     /// Whether [`RumorSubscriptions::cut`] was called.
     pub fn is_cut(&self) -> bool {
         self.is_cut.load(Relaxed)

@@ -1,7 +1,7 @@
 //! Builds the answers to requests that clients send to the agent's control socket.
 
 use std::collections::{HashMap, HashSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bruit::NodeId;
 use bruit::net::Links;
@@ -197,8 +197,14 @@ pub fn subscribed(shared: &Shared, to: Vec<(&str, Value)>) -> Pairs<Value> {
 pub fn end_subscriptions(shared: &Shared) {
     if farewells::has_left(&shared.cx.handle) {
         shared.cx.subscribers.close();
-        // The subscriptions of rumors have ended with the node.
-        shared.connections.farewells.wait(Duration::from_millis(500));
+        // The subscriptions of rumors have ended with the node. Their clients get up to five seconds while they go on reading.
+        for _ in 0..10 {
+            let since = Instant::now();
+            shared.connections.farewells.wait(Duration::from_millis(500));
+            if !shared.subscriptions.is_read_since(since) {
+                break;
+            }
+        }
         if shared.subscriptions.cut() {
             shared.connections.farewells.wait(Duration::from_secs(2));
         }
