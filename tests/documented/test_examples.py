@@ -115,4 +115,4 @@ def test_a_copy_of_the_python_client_works(tmp_path: Path) -> None:
     with agent("a", tmp_path, seed := address()), agent("b", tmp_path, address(), f"--join={seed}"):
         output("bruit", "wait", "--members=2", f"--control={tmp_path / 'a'}")
         printed = output(sys.executable, OLD / "tools/cli/tests/python_client.py", tmp_path / "a", tmp_path / "b")
-        assert printed.count("passed: ") == 7
+        assert printed.count("passed: ") == {"55553646": 7, "2fa7b362": 8}[os.environ["COMMIT"]]
