@@ -40,11 +40,12 @@ impl Listeners {
         if key.starts_with(&[0]) {
             return;
         }
-        if self.watches.matches(key) {
-            return cx.emit(Event::Changed(changed));
+        let is_reported = self.watches.matches(key);
+        if is_reported {
+            cx.emit(Event::Changed(changed));
         }
         #[cfg(feature = "net")]
-        if let Some(tapped) = self.tapped.as_mut().filter(|tapped| tapped.watches.matches(key)) {
+        if let Some(tapped) = self.tapped.as_mut().filter(|tapped| !is_reported && tapped.watches.matches(key)) {
             // The second reader must not displace the events of the program.
             if cx.events.len() < cx.params.limits.events as usize / 2 {
                 cx.emit(Event::Changed(changed));
@@ -135,7 +136,6 @@ impl Watches {
 #[cfg(feature = "net")]
 pub(crate) struct TappedKeys {
     pub watches: Watches,
-
     pub lost: u64,
 }
 

@@ -39,7 +39,6 @@ impl Endpoint {
             self.shared.vitals.store_keys(&self.node);
             self.queue_notice(now, notice);
         }
-
         self.take_events(now);
         self.take_waiting_rumors(now);
     }
