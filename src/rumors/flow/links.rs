@@ -229,8 +229,8 @@ impl Links {
         self.table.iter()
     }
 
-    /// Returns the longest queue that most of the links in use have, and at least three. It is long only if all members are
-    /// busy. A member that holds up the others leaves their links idle, and so shortens it.
+    /// Returns the median queueing delay of the links in use, or the third longest if that is shorter. It is long only if all
+    /// members are busy. A member that holds up the others leaves their links idle, and so shortens it.
     pub fn common_queue(&self, now: Instant, members: &Members) -> Span {
         let of_pings = |link: &Link| members.table.travel_time(link.peer.slot).map(|time| time * 2);
         let queues = self
